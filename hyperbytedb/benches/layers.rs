@@ -23,10 +23,10 @@ use http_server::layers::InFlight;
 use http_server::server::{Listeners, Server, listen};
 use hyper::body::{Body, Incoming};
 use hyper::{Request, Response};
-use hyperbytedb::app::{Services, settings, stack};
-use hyperbytedb::http::{Admitted, AnswerBody, HttpService, Parameters, Routes};
+use hyperbytedb::app::{NodeServices, settings, stack};
+use hyperbytedb::http::{Admission, Dispatcher, HttpService, RequestParameters, ResponseBody};
 use mirror::MirrorStatus;
-use services::memory::GiveBack;
+use services::memory::MemoryPurger;
 use tower::{BoxError, Service, ServiceExt};
 
 /// The same allocator as in a node.
@@ -59,9 +59,9 @@ where
 /// Adds the extensions that the layers would set, for the bare routes.
 fn admitted<B>(request: Request<B>) -> Request<B> {
     let (mut head, body) = request.into_parts();
-    let admitted = Admitted {
+    let admitted = Admission {
         identity: Identity::Server,
-        parameters: Parameters::of(&head),
+        parameters: RequestParameters::from_request(&head),
     };
     head.extensions.insert(admitted);
     Request::from_parts(head, body)
@@ -105,9 +105,9 @@ async fn serve(service: HttpService) -> SocketAddr {
 
 /// The routes, with only the layer that reads bodies above them.
 async fn routes_alone(
-    routes: Routes,
+    routes: Dispatcher,
     request: Request<Incoming>,
-) -> Result<Response<AnswerBody>, Infallible> {
+) -> Result<Response<ResponseBody>, Infallible> {
     let (head, body) = admitted(request).into_parts();
     let body = body.collect().await.unwrap().to_bytes();
     routes.oneshot(Request::from_parts(head, body)).await
@@ -223,8 +223,8 @@ async fn main() {
     // As in a node. The worker also keeps a timer pending. Without it, the timeout of each write would be the next
     // timer to expire and wake a thread.
     let mut workers = Workers::default();
-    workers.start(GiveBack);
-    let services = Services::open(&config, None).unwrap();
+    workers.start(MemoryPurger);
+    let services = NodeServices::open(&config, None).unwrap();
     let routes = services
         .routes(&config, &mut workers, MirrorStatus::default())
         .unwrap();

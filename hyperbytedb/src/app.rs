@@ -17,11 +17,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use auth::Users;
+use auth::Authenticator;
 use bytes::Bytes;
 use chdb::{ChdbError, Pool};
 use config::Config;
-use continuous_queries::{Backfills, ContinuousList, ContinuousQueries};
+use continuous_queries::{BackfillWorker, ContinuousQueryList, ContinuousQueryWorker};
 use daemon::worker::Workers;
 use http_server::layers::{
     AuthenticateLayer, AuthorizeLayer, CheckOriginLayer, DrainLayer, IdentifyLayer, InFlight,
@@ -32,22 +32,22 @@ use http_server::server::{Listeners, Server, ServerError, UnixSocket, listen, ra
 use hyper::body::Body;
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Request, Response, StatusCode, Version};
-use mirror::{BucketFiles, Mirror, MirrorError, MirrorStatus};
+use mirror::{BucketFiles, MirrorError, MirrorStatus, MirrorWorker};
 use parking_lot::Mutex;
-use query::read::{ChoosingReader, ClickHouseReader, DirectReader, Executor};
+use query::read::{ChoosingReader, ClickHouseReader, DirectReader, ExecutorChoice};
 use query::schema::EngineSchema;
-use replication::{Changes, Cluster, FeedServer, FeedServerError};
+use replication::{Cluster, ReplicationServer, ReplicationServerError, SchemaChanger};
 use services::bootstrap::{FirstStart, FirstStartError};
-use services::memory::GiveBack;
+use services::memory::MemoryPurger;
 use services::migration::MigrationService;
-use services::monitor::metrics::{self, Scrape, Sources, Upkeep};
+use services::monitor::metrics::{self, MetricSources, MetricsUpkeep, ScrapeHandler};
 use services::monitor::{Diagnostics, Statistics};
-use services::statement_summary::Statements;
-use services::statements::{QueryLimits, QueryParts, QueryService};
-use services::subscriber::{self, Delivery, Subscriber};
+use services::statement_summary::StatementRecorder;
+use services::statements::{QueryLimits, QueryService, QueryServiceParts};
+use services::subscriber::{self, DeliveryWorker, Subscriber};
 use services::udp;
 use services::write::WriteService;
-use storage::{Change, Engine, Environment, Remote, StorageError};
+use storage::{Engine, Environment, RemoteStore, SchemaChange, StorageError};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tower::{BoxError, Layer, Service, ServiceBuilder};
@@ -56,12 +56,13 @@ use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::{Predicate, SizeAbove};
 
 use crate::http::{
-    Backends, Backups, COMPRESSED_BYTES_MIN, COMPRESSION_LEVEL, Compactions, Format, HttpError,
-    HttpGate, HttpOriginGuard, HttpService, RescueLayer, Routes, class_of, label_of,
+    ActiveBackups, COMPRESSION_LEVEL, CompactionQueue, Dispatcher, HandleErrorLayer, HttpError,
+    HttpGate, HttpOriginGuard, HttpService, MIN_COMPRESSED_BYTES, ResponseFormat, RouteBackends,
+    metric_label, request_class,
 };
 
 /// The number of unfinished requests that a shutdown logs.
-const NAMED_MAX: usize = 20;
+const MAX_LOGGED_REQUESTS: usize = 20;
 
 /// A node, ready to serve requests.
 pub struct App {
@@ -70,14 +71,14 @@ pub struct App {
     http: HttpService,
     in_flight: InFlight,
     /// The time that requests get to finish after a signal to stop.
-    grace: Duration,
+    shutdown_grace: Duration,
     flush_on_shutdown: bool,
     /// The background workers.
     workers: Workers,
     /// The UDP listener, and the channel that stops it.
     udp: Option<(JoinHandle<()>, oneshot::Sender<()>)>,
     /// The server for the local replicator, in a cluster.
-    feed: Option<JoinHandle<()>>,
+    replication_server: Option<JoinHandle<()>>,
 }
 
 /// The reason why a node did not start, or stopped.
@@ -96,7 +97,7 @@ pub enum AppError {
     #[error("subscriptions.ca_path: {0}")]
     Subscriptions(#[from] subscriber::TlsError),
     #[error("{0}")]
-    Feed(#[from] FeedServerError),
+    ReplicationServer(#[from] ReplicationServerError),
     #[error("{0}")]
     FirstStart(#[from] FirstStartError),
     /// A data directory of InfluxDB, whose files would be mixed up with the new ones.
@@ -105,7 +106,7 @@ pub enum AppError {
          the points with `hyperbytedb migrate run --from DIRECTORY`, where DIRECTORY holds InfluxDB's meta, data and wal",
         .0.display()
     )]
-    OfInfluxDb(PathBuf),
+    InfluxDbDirectory(PathBuf),
     #[error("cannot listen on {address}: {error}")]
     Listen {
         address: String,
@@ -119,13 +120,13 @@ impl App {
     /// # Errors
     /// When one of them cannot be used; the message contains the cause.
     pub async fn start(config: Config) -> Result<Self, AppError> {
-        let server = server(&config)?;
+        let server = bind_server(&config)?;
         let remote = match config.mirror() {
-            Some(settings) => Some(BucketFiles::open(&settings).await? as Arc<dyn Remote>),
+            Some(settings) => Some(BucketFiles::open(&settings).await? as Arc<dyn RemoteStore>),
             None => None,
         };
-        let services = Services::open(&config, remote)?;
-        let Services {
+        let services = NodeServices::open(&config, remote)?;
+        let NodeServices {
             components,
             users,
             write,
@@ -142,19 +143,19 @@ impl App {
         let http = HttpService::new(stack(&config, in_flight.clone(), gate, routes));
         if engine.is_new()? {
             let cluster = components.cluster.clone();
-            let first = FirstStart::of_environment(config.auth.enabled, cluster.is_some())?;
+            let first_start = FirstStart::from_environment(config.auth.enabled, cluster.is_some())?;
             let services = (query.clone(), users.clone());
-            first.run(engine, services, cluster).await?;
+            first_start.run(engine, services, cluster).await?;
         }
         if let Some(settings) = settings::continuous(&config) {
-            workers.start(Backfills::new(
+            workers.start(BackfillWorker::new(
                 engine.clone(),
                 (components.changes(), components.cluster.clone()),
                 (query.clone(), users.clone()),
                 settings,
                 components.continuous.clone(),
             ));
-            workers.start(ContinuousQueries::new(
+            workers.start(ContinuousQueryWorker::new(
                 engine.clone(),
                 components.cluster.clone(),
                 (query.clone(), users.clone()),
@@ -164,69 +165,77 @@ impl App {
             ));
         }
         if let Some(settings) = settings::subscriptions(&config) {
-            workers.start(Delivery::new(components.subscriber.clone(), settings)?);
+            workers.start(DeliveryWorker::new(
+                components.subscriber.clone(),
+                settings,
+            )?);
         }
-        workers.start(GiveBack);
-        let mut feed = None;
+        workers.start(MemoryPurger);
+        let mut replication_server = None;
         if let Some(cluster) = &components.cluster {
-            feed = Some(tokio::spawn(FeedServer::bind(cluster.clone()).await?.run()));
+            replication_server = Some(tokio::spawn(
+                ReplicationServer::bind(cluster.clone()).await?.run(),
+            ));
         }
         Ok(Self {
             server,
             engine: engine.clone(),
             http,
             in_flight,
-            grace: Duration::from_secs(config.server.shutdown_grace_secs),
+            shutdown_grace: Duration::from_secs(config.server.shutdown_grace_secs),
             flush_on_shutdown: config.server.flush_on_shutdown,
             workers,
             udp,
-            feed,
+            replication_server,
         })
     }
 
     /// Serves requests until a signal to stop arrives, then finishes the running requests and flushes.
     pub async fn run(self) {
         tracing::info!("listening on {}", self.server.url());
-        daemon::supervisor::tell_ready();
-        let stop = daemon::shutdown::signalled();
+        daemon::supervisor::notify_ready();
+        let stop = daemon::shutdown::wait_for_signal();
         let draining = self.server.run(self.http, stop).await;
         self.workers.stop().await;
         tracing::info!("stopping: finishing requests");
         let udp = async {
             if let Some((udp, stop)) = self.udp {
                 // The listener may have ended by itself.
-                let _ended = stop.send(());
-                let _ended = udp.await;
+                let _result = stop.send(());
+                let _result = udp.await;
             }
         };
         let finished = async { tokio::join!(draining.finished(), udp) };
-        if tokio::time::timeout(self.grace, finished).await.is_err() {
-            name_unfinished(&self.in_flight, self.grace);
+        if tokio::time::timeout(self.shutdown_grace, finished)
+            .await
+            .is_err()
+        {
+            log_unfinished_requests(&self.in_flight, self.shutdown_grace);
         }
         // Until this point, the replicator can fetch the last writes.
-        if let Some(feed) = &self.feed {
-            feed.abort();
+        if let Some(server) = &self.replication_server {
+            server.abort();
         }
         if !self.flush_on_shutdown {
             return;
         }
         tracing::info!("stopping: flushing memory to files");
         let engine = self.engine;
-        let flushed = tokio::task::spawn_blocking(move || engine.flush()).await;
-        if let Ok(Err(error)) = flushed {
+        let result = tokio::task::spawn_blocking(move || engine.flush()).await;
+        if let Ok(Err(error)) = result {
             tracing::warn!(%error, "flush failed; the WAL still has all points");
         }
     }
 }
 
 /// Logs the requests that did not finish within the grace period.
-fn name_unfinished(in_flight: &InFlight, grace: Duration) {
-    let left = in_flight.list();
+fn log_unfinished_requests(in_flight: &InFlight, grace: Duration) {
+    let unfinished = in_flight.list();
     tracing::warn!(
-        requests = left.len(),
+        requests = unfinished.len(),
         "requests still running after {grace:?} (server.shutdown_grace_secs); abandoning them"
     );
-    for request in left.iter().take(NAMED_MAX) {
+    for request in unfinished.iter().take(MAX_LOGGED_REQUESTS) {
         tracing::warn!(
             id = request.id,
             method = request.method,
@@ -238,29 +247,29 @@ fn name_unfinished(in_flight: &InFlight, grace: Duration) {
 }
 
 /// Binds the listeners and loads the certificates.
-fn server(config: &Config) -> Result<Server, AppError> {
-    let keys = &config.server;
-    let settings = settings::connections(keys, raise_open_files());
-    if settings.connections_max < keys.max_connections {
+fn bind_server(config: &Config) -> Result<Server, AppError> {
+    let server_config = &config.server;
+    let settings = settings::connections(server_config, raise_open_files());
+    if settings.connections_max < server_config.max_connections {
         tracing::warn!(
             connections = settings.connections_max,
             "server.max_connections: reduced because of the open file limit"
         );
     }
-    let address = format!("{}:{}", keys.bind_address, keys.port);
-    let bound = match keys.bind_address.parse::<IpAddr>() {
-        Ok(ip) => listen(SocketAddr::new(ip, keys.port)),
+    let address = format!("{}:{}", server_config.bind_address, server_config.port);
+    let listener = match server_config.bind_address.parse::<IpAddr>() {
+        Ok(ip) => listen(SocketAddr::new(ip, server_config.port)),
         Err(_) => Err(io::ErrorKind::InvalidInput.into()),
     };
-    let tcp = bound.map_err(|error| AppError::Listen { address, error })?;
-    let unix = match keys.unix_socket_enabled {
-        true => Some(unix_socket(&keys.unix_socket_path)?),
+    let tcp = listener.map_err(|error| AppError::Listen { address, error })?;
+    let unix = match server_config.unix_socket_enabled {
+        true => Some(bind_unix_socket(&server_config.unix_socket_path)?),
         false => None,
     };
     Ok(Server::new(Listeners { tcp, unix }, &settings)?)
 }
 
-fn unix_socket(path: &str) -> Result<UnixSocket, AppError> {
+fn bind_unix_socket(path: &str) -> Result<UnixSocket, AppError> {
     let socket = UnixSocket::bind(path).map_err(|error| AppError::Listen {
         address: format!("unix://{path}"),
         error,
@@ -278,7 +287,7 @@ async fn start_mirror(
     let Some(settings) = config.mirror() else {
         return Ok(MirrorStatus::default());
     };
-    let (mirror, status) = Mirror::open(engine.clone(), &settings).await?;
+    let (mirror, status) = MirrorWorker::open(engine.clone(), &settings).await?;
     workers.start(mirror);
     Ok(status)
 }
@@ -287,7 +296,7 @@ async fn start_mirror(
 async fn start_udp(
     config: &Config,
     engine: &Arc<Engine>,
-    changes: Changes,
+    changes: SchemaChanger,
     write: &WriteService,
     statistics: &Arc<Statistics>,
 ) -> Result<Option<(JoinHandle<()>, oneshot::Sender<()>)>, AppError> {
@@ -295,12 +304,12 @@ async fn start_udp(
         return Ok(None);
     };
     let address = format!("udp://{}", settings.address);
-    let listener = udp::Listener::bind(settings, statistics.clone())
+    let listener = udp::UdpListener::bind(settings, statistics.clone())
         .await
         .map_err(|error| AppError::Listen { address, error })?;
-    let (stop, stopped) = oneshot::channel();
-    let running = tokio::spawn(listener.run(engine.clone(), changes, write.clone(), stopped));
-    Ok(Some((running, stop)))
+    let (stop, stop_signal) = oneshot::channel();
+    let task = tokio::spawn(listener.run(engine.clone(), changes, write.clone(), stop_signal));
+    Ok(Some((task, stop)))
 }
 
 /// InfluxDB compresses results but never errors.
@@ -314,7 +323,7 @@ fn is_success(
 }
 
 /// The components shared by the services of a node.
-struct Components {
+struct SharedComponents {
     engine: Arc<Engine>,
     /// `None` for a standalone node.
     cluster: Option<Arc<Cluster>>,
@@ -322,31 +331,31 @@ struct Components {
     subscriber: Subscriber,
     statistics: Arc<Statistics>,
     diagnostics: Arc<Diagnostics>,
-    statements: Arc<Statements>,
+    statements: Arc<StatementRecorder>,
     /// The state of the continuous queries.
-    continuous: Arc<Mutex<continuous_queries::Queries>>,
+    continuous: Arc<Mutex<continuous_queries::QueryRegistry>>,
 }
 
-impl Components {
+impl SharedComponents {
     /// Applies schema changes.
-    fn changes(&self) -> Changes {
-        Changes::new(self.engine.clone(), self.cluster.clone())
+    fn changes(&self) -> SchemaChanger {
+        SchemaChanger::new(self.engine.clone(), self.cluster.clone())
     }
 }
 
 /// The users, whose old hashes are replaced in the background.
-fn users(config: &Config, components: &Components) -> Users {
+fn build_users(config: &Config, components: &SharedComponents) -> Authenticator {
     let changes = components.changes();
-    Users::new(
+    Authenticator::new(
         components.engine.clone(),
         settings::auth(config),
         move |rehashed| {
-            let changed = changes.make(&Change::SetPassword {
+            let result = changes.apply(&SchemaChange::SetPassword {
                 name: rehashed.name,
                 hash: rehashed.new,
-                instead_of: Some(rehashed.old),
+                expected_hash: Some(rehashed.old),
             });
-            if let Err(error) = changed {
+            if let Err(error) = result {
                 // The old hash stays valid, and the next login after a restart tries again.
                 tracing::info!(%error, "cannot upgrade a password hash; keeping the old one");
             }
@@ -355,19 +364,19 @@ fn users(config: &Config, components: &Components) -> Users {
 }
 
 /// The services that answer requests after all layers.
-pub struct Services {
-    components: Components,
-    users: Arc<Users>,
+pub struct NodeServices {
+    components: SharedComponents,
+    users: Arc<Authenticator>,
     write: WriteService,
     query: QueryService,
 }
 
-impl Services {
+impl NodeServices {
     /// Opens the storage engine and the embedded ClickHouse.
-    pub fn open(config: &Config, remote: Option<Arc<dyn Remote>>) -> Result<Self, AppError> {
+    pub fn open(config: &Config, remote: Option<Arc<dyn RemoteStore>>) -> Result<Self, AppError> {
         let meta_dir = Path::new(&config.storage.meta_dir);
         if meta_dir.join("meta.db").exists() {
-            return Err(AppError::OfInfluxDb(meta_dir.into()));
+            return Err(AppError::InfluxDbDirectory(meta_dir.into()));
         }
         let environment = Environment {
             remote,
@@ -375,9 +384,9 @@ impl Services {
         };
         let engine = Arc::new(Engine::open_with(config.engine(), environment)?);
         // Inside a directory that the engine has locked, so that no other process uses it.
-        let scratch = Path::new(&config.storage.meta_dir).join("chdb");
-        let pool = Arc::new(Pool::new(config.chdb.pool_size, &scratch)?);
-        if settings::executor(config) == Executor::ClickHouse {
+        let scratch_dir = Path::new(&config.storage.meta_dir).join("chdb");
+        let pool = Arc::new(Pool::new(config.chdb.pool_size, &scratch_dir)?);
+        if settings::executor(config) == ExecutorChoice::ClickHouse {
             pool.start()?;
         }
         let cluster = &config.cluster;
@@ -385,7 +394,7 @@ impl Services {
             .enabled
             .then(|| Arc::new(Cluster::new(engine.clone(), cluster.clone())));
         let statistics: Arc<Statistics> = Arc::default();
-        let components = Components {
+        let components = SharedComponents {
             subscriber: Subscriber::new(engine.clone(), statistics.clone()),
             engine,
             cluster,
@@ -403,7 +412,7 @@ impl Services {
             (components.subscriber.clone(), components.statistics.clone()),
         );
         Ok(Self {
-            users: Arc::new(users(config, &components)),
+            users: Arc::new(build_users(config, &components)),
             query: query_service(config, &components, write.clone()),
             write,
             components,
@@ -426,9 +435,9 @@ impl Services {
         config: &Config,
         workers: &mut Workers,
         mirror: MirrorStatus,
-    ) -> Result<Routes, AppError> {
+    ) -> Result<Dispatcher, AppError> {
         let components = &self.components;
-        let scrape = scrape(config, workers, |node_id| Sources {
+        let scrape = init_metrics(config, workers, |node_id| MetricSources {
             engine: components.engine.clone(),
             pool: components.pool.clone(),
             query_load: Arc::new({
@@ -447,7 +456,7 @@ impl Services {
             .map(|(disk, directory)| (disk, directory.into())),
             disk_free_bytes_min: config.storage.disk_min_free_mb << 20,
         })?;
-        Ok(Routes::new(Backends {
+        Ok(Dispatcher::new(RouteBackends {
             write: AuthorizeLayer.layer(self.write.clone()),
             query: AuthorizeLayer.layer(self.query.clone()),
             engine: components.engine.clone(),
@@ -455,32 +464,36 @@ impl Services {
             statistics: components.statistics.clone(),
             diagnostics: components.diagnostics.clone(),
             statements: components.statements.clone(),
-            continuous: ContinuousList {
+            continuous: ContinuousQueryList {
                 engine: components.engine.clone(),
                 cluster: components.cluster.clone(),
                 queries: components.continuous.clone(),
             },
-            compactions: Compactions::default(),
-            backups: Backups::default(),
+            compactions: CompactionQueue::default(),
+            backups: ActiveBackups::default(),
             migration: MigrationService::new(components.engine.clone(), components.changes()),
             panicked: workers.panicked(),
             mirror,
             scrape,
             // Absolute, for programs with another working directory.
             data_dir: std::path::absolute(&config.storage.data_dir).unwrap_or_default(),
-            has_console: config.console.enabled,
-            plain_body_bytes_max: config.server.plain_body_bytes_max(),
+            console_enabled: config.console.enabled,
+            max_decompressed_body_bytes: config.server.decompressed_body_limit(),
         }))
     }
 }
 
 /// The query service, its reader and its limits.
-fn query_service(config: &Config, components: &Components, write: WriteService) -> QueryService {
+fn query_service(
+    config: &Config,
+    components: &SharedComponents,
+    write: WriteService,
+) -> QueryService {
     let engine = &components.engine;
-    let threads_max = config.chdb.max_threads;
+    let max_threads = config.chdb.max_threads;
     let reader = ChoosingReader::new(
-        DirectReader::new(engine.clone(), threads_max),
-        ClickHouseReader::new(engine.clone(), components.pool.clone(), threads_max),
+        DirectReader::new(engine.clone(), max_threads),
+        ClickHouseReader::new(engine.clone(), components.pool.clone(), max_threads),
         settings::executor(config),
     );
     let limits = QueryLimits {
@@ -496,7 +509,7 @@ fn query_service(config: &Config, components: &Components, write: WriteService) 
             limit => limit,
         },
     };
-    let parts = QueryParts {
+    let parts = QueryServiceParts {
         engine: engine.clone(),
         changes: components.changes(),
         schema: Arc::new(EngineSchema::new(engine.clone())),
@@ -514,7 +527,7 @@ pub fn stack<In>(
     config: &Config,
     in_flight: InFlight,
     gate: HttpGate,
-    routes: Routes,
+    routes: Dispatcher,
 ) -> impl Service<
     Request<In>,
     Response = Response<impl Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static>,
@@ -527,26 +540,26 @@ pub fn stack<In>(
 where
     In: Body<Data = Bytes, Error: std::fmt::Display> + Unpin + Send + 'static,
 {
-    let bodies = settings::bodies(&config.server, config.cluster.body_limit_bytes());
+    let body_limits = settings::bodies(&config.server, config.cluster.body_limit_bytes());
     ServiceBuilder::new()
         // Outermost, so that every response, including errors of the layers below, carries the version that clients
         // look for and a request id.
         .layer(IdentifyLayer)
         .layer(InFlightLayer(in_flight))
         .layer(TraceLayer)
-        .layer(MetricsLayer::new(label_of))
+        .layer(MetricsLayer::new(metric_label))
         // Below these layers, so that they see and modify uncompressed responses.
         .layer(
             CompressionLayer::new()
                 .gzip(true)
                 .zstd(true)
                 .quality(CompressionLevel::Precise(COMPRESSION_LEVEL.into()))
-                .compress_when(SizeAbove::new(COMPRESSED_BYTES_MIN).and(is_success)),
+                .compress_when(SizeAbove::new(MIN_COMPRESSED_BYTES).and(is_success)),
         )
         // Above all layers that may respond before the body is complete.
-        .layer(DrainLayer::new(bodies))
+        .layer(DrainLayer::new(body_limits))
         // The only place where errors of the layers below become responses.
-        .layer(RescueLayer)
+        .layer(HandleErrorLayer)
         // Above the limits, so that a foreign page cannot use them up.
         .layer(CheckOriginLayer::new(
             settings::origin_policy(&config.server),
@@ -554,37 +567,40 @@ where
         ))
         .layer(RateLimitLayer::new(
             config.rate_limit.per_second(),
-            class_of,
+            request_class,
         ))
         // Above the layer that reads the body, so that unauthorized clients are refused before they send it.
         .layer(AuthenticateLayer::new(gate))
         // Inside authentication, because the identity decides whether the replication header is trusted.
         .layer(LoopGuardLayer::<_, PeerCertificate>::new(
             settings::peers(config),
-            |forged| HttpError::from(forged).answer(Format::default()),
+            |error| HttpError::from(error).to_response(ResponseFormat::default()),
         ))
         // Above the limits of requests: a slow sender must not occupy a slot that a complete request could use.
-        .layer(ReceiveLayer::new(bodies))
+        .layer(ReceiveLayer::new(body_limits))
         // Above load shedding, so that a write keeps its slot after its client has timed out.
-        .layer(TimeoutLayer::new(config.server.write_timeout(), class_of))
+        .layer(TimeoutLayer::new(
+            config.server.write_timeout(),
+            request_class,
+        ))
         .layer(ShedLayer::new(
             settings::concurrency(&config.server),
-            class_of,
+            request_class,
         ))
         .service(routes)
 }
 
 /// Sets up metrics, if they are configured.
-fn scrape(
+fn init_metrics(
     config: &Config,
     workers: &mut Workers,
-    sources: impl FnOnce(u64) -> Sources,
-) -> Result<Option<Scrape>, AppError> {
+    sources: impl FnOnce(u64) -> MetricSources,
+) -> Result<Option<ScrapeHandler>, AppError> {
     if !config.metrics.enabled {
         return Ok(None);
     }
     let handle = metrics::install().map_err(AppError::Metrics)?;
-    workers.start(Upkeep(handle.clone()));
+    workers.start(MetricsUpkeep(handle.clone()));
     let node_id = config.cluster.node_id.into();
-    Ok(Some(Scrape::new(handle, sources(node_id))))
+    Ok(Some(ScrapeHandler::new(handle, sources(node_id))))
 }

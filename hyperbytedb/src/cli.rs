@@ -9,21 +9,21 @@ use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-use client::output::{MISCONFIGURED, ended, fail, print, print_json};
-use commands::compact::Compact;
-use commands::inspect::Inspect;
+use client::output::{EXIT_MISCONFIGURED, fail, print, print_json, report_outcome};
+use commands::compact::CompactCommand;
+use commands::inspect::InspectCommand;
 use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, inspect, manual,
     query, restore,
 };
 use config::Config;
-use daemon::private_files::{keep_private, make_private};
+use daemon::private_files::{make_private, set_private_umask};
 use observability::secrets::redact_url;
 
 use crate::app::{App, AppError};
 
 /// The time to wait for the threads of abandoned requests before the process exits.
-const LEAVE: Duration = Duration::from_secs(1);
+const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A time-series database that speaks InfluxDB 1.x.
 #[derive(Debug, Parser)]
@@ -45,21 +45,21 @@ enum Command {
         #[command(subcommand)]
         what: ConfigCommand,
     },
-    Compact(Compact),
-    Inspect(Inspect),
+    Compact(CompactCommand),
+    Inspect(InspectCommand),
     Backup(backup::BackupCommand),
-    Restore(restore::Restore),
-    Recover(restore::Recover),
-    Health(health::Health),
-    Query(query::Query),
-    Export(export::Export),
-    Files(files::Files),
-    Import(import::Import),
-    Write(import::WriteLines),
-    Migrate(migrate::Migrate),
-    Shadow(migrate::Shadow),
-    Doctor(doctor::Doctor),
-    Demo(demo::Demo),
+    Restore(restore::RestoreCommand),
+    Recover(restore::RecoverCommand),
+    Health(health::HealthCommand),
+    Query(query::QueryCommand),
+    Export(export::ExportCommand),
+    Files(files::FilesCommand),
+    Import(import::ImportCommand),
+    Write(import::WriteCommand),
+    Migrate(migrate::MigrateCommand),
+    Shadow(migrate::ShadowCommand),
+    Doctor(doctor::DoctorCommand),
+    Demo(demo::DemoCommand),
     Cluster(cluster::ClusterCommand),
     /// Print a shell completion script
     Completions {
@@ -108,16 +108,16 @@ enum ConfigCommand {
 /// Parses the arguments. Without `--url`, commands that talk to a node use the one described by `--config`.
 fn parse() -> Arguments {
     let matches = Arguments::command().try_get_matches();
-    let matches = matches.unwrap_or_else(|error| without_secrets(error).exit());
+    let matches = matches.unwrap_or_else(|error| redact_secrets(error).exit());
     check_restore_target(&matches).unwrap_or_else(|error| error.exit());
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let config = arguments.config.as_deref();
-    let config = config.filter(|_| asks_default_node(&matches));
+    let config = config.filter(|_| uses_default_url(&matches));
     let Some(config) = config.and_then(|path| config::load(Some(path)).ok()) else {
         // The command that needs the configuration reports the error.
         return arguments;
     };
-    let matches = asking(health::address_of(&config)).get_matches();
+    let matches = command_with_default_url(health::local_endpoint(&config)).get_matches();
     Arguments::from_arg_matches(&matches).unwrap_or(arguments)
 }
 
@@ -129,8 +129,9 @@ fn check_restore_target(matches: &ArgMatches) -> Result<(), clap::Error> {
         return Ok(());
     };
     let mut options = ["url", "user", "password_file", "unix_socket", "ca"].into_iter();
-    let given = options.find(|id| restore.value_source(id) == Some(ValueSource::CommandLine));
-    given.map_or(Ok(()), |id| {
+    let explicit_option =
+        options.find(|id| restore.value_source(id) == Some(ValueSource::CommandLine));
+    explicit_option.map_or(Ok(()), |id| {
         let message = format!(
             "--{} needs --db: without it, restore writes to the directories in --config and does not contact a node\n",
             id.replace('_', "-")
@@ -140,7 +141,7 @@ fn check_restore_target(matches: &ArgMatches) -> Result<(), clap::Error> {
 }
 
 /// Redacts the arguments and variables that an error of the command line quotes.
-fn without_secrets(mut error: clap::Error) -> clap::Error {
+fn redact_secrets(mut error: clap::Error) -> clap::Error {
     for kind in [
         ContextKind::InvalidValue,
         ContextKind::InvalidArg,
@@ -154,9 +155,9 @@ fn without_secrets(mut error: clap::Error) -> clap::Error {
 }
 
 /// Returns true if the command talks to a node and no URL was given.
-fn asks_default_node(matches: &ArgMatches) -> bool {
+fn uses_default_url(matches: &ArgMatches) -> bool {
     match matches.subcommand() {
-        Some((_, within)) => asks_default_node(within),
+        Some((_, sub_matches)) => uses_default_url(sub_matches),
         None => {
             matches.try_contains_id("url").is_ok()
                 && matches.value_source("url") == Some(ValueSource::DefaultValue)
@@ -165,7 +166,7 @@ fn asks_default_node(matches: &ArgMatches) -> bool {
 }
 
 /// Sets the default node of the commands to a URL with its certificate.
-fn asking((url, certificate): (String, Option<String>)) -> clap::Command {
+fn command_with_default_url((url, certificate): (String, Option<String>)) -> clap::Command {
     // Leaked, because clap needs them for the life of the process.
     let url: &'static str = url.leak();
     let certificate: Option<&'static str> = certificate.map(|path| &*path.leak());
@@ -187,7 +188,7 @@ pub fn run() -> ExitCode {
         arguments.command,
         Some(Command::Man { .. } | Command::Config { .. })
     ) {
-        keep_private();
+        set_private_umask();
     }
     let config = arguments.config.as_deref();
     match &arguments.command {
@@ -210,32 +211,34 @@ pub fn run() -> ExitCode {
         Some(Command::Doctor(doctor)) => return doctor::run(doctor),
         Some(Command::Demo(demo)) => return demo::run(demo),
         Some(Command::Completions { shell }) => {
-            return manual::completions(*shell, Arguments::command());
+            return manual::print_completions(*shell, Arguments::command());
         }
-        Some(Command::Man { directory }) => return manual::man(directory, Arguments::command()),
+        Some(Command::Man { directory }) => {
+            return manual::write_man_pages(directory, Arguments::command());
+        }
         Some(Command::Cluster(command)) => {
-            return ended(cluster::run(command));
+            return report_outcome(cluster::run(command));
         }
         _ => {}
     }
-    let (config, notes) = match config::load_with_notes(config) {
+    let (config, warnings) = match config::load_with_warnings(config) {
         Ok(loaded) => loaded,
         Err(error) => {
             let _failed = fail(&error);
-            return ExitCode::from(MISCONFIGURED);
+            return ExitCode::from(EXIT_MISCONFIGURED);
         }
     };
     match arguments.command {
-        Some(Command::Config { what }) => {
-            match what {
+        Some(Command::Config { what: subcommand }) => {
+            match subcommand {
                 ConfigCommand::Check { offline } => {
-                    for note in &notes {
-                        print(&format!("note: {note}\n"));
+                    for warning in &warnings {
+                        print(&format!("note: {warning}\n"));
                     }
-                    let wrong = check::tried(&config, offline);
-                    if !wrong.is_empty() {
-                        let _failed = fail(&wrong.join("\n"));
-                        return ExitCode::from(MISCONFIGURED);
+                    let problems = check::find_problems(&config, offline);
+                    if !problems.is_empty() {
+                        let _failed = fail(&problems.join("\n"));
+                        return ExitCode::from(EXIT_MISCONFIGURED);
                     }
                     print("the configuration is valid\n");
                 }
@@ -247,19 +250,19 @@ pub fn run() -> ExitCode {
         Some(Command::Health(health)) => health::run(&health, &config),
         Some(Command::Inspect(inspect)) => inspect::run(&inspect, &config),
         Some(Command::Restore(restore)) => restore::run(&restore, &config),
-        Some(Command::Recover(recover)) => restore::recover(&recover, &config),
-        _ => serve(config, &notes),
+        Some(Command::Recover(recover)) => restore::command(&recover, &config),
+        _ => serve(config, &warnings),
     }
 }
 
-fn serve(config: Config, notes: &[String]) -> ExitCode {
+fn serve(config: Config, warnings: &[String]) -> ExitCode {
     if let Err(error) = observability::tracing::init(&config.tracing()) {
         return fail(&error);
     }
-    for note in notes {
-        tracing::warn!("{note}");
+    for warning in warnings {
+        tracing::warn!("{warning}");
     }
-    if let Err(reason) = check::may_write(&config) {
+    if let Err(reason) = check::check_write_access(&config) {
         return fail(&reason);
     }
     let storage = &config.storage;
@@ -273,17 +276,17 @@ fn serve(config: Config, notes: &[String]) -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return fail(&error),
     };
-    let served: Result<(), AppError> = runtime.block_on(async {
+    let result: Result<(), AppError> = runtime.block_on(async {
         App::start(config).await?.run().await;
         Ok(())
     });
     // Abandoned requests have had their grace period, and acknowledged writes are in the WAL.
-    runtime.shutdown_timeout(LEAVE);
-    if let Err(error) = served {
+    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
+    if let Err(error) = result {
         return fail(&error);
     }
     // A query of the embedded ClickHouse cannot be cancelled.
-    chdb::leave();
+    chdb::exit_if_loaded();
     ExitCode::SUCCESS
 }
 
@@ -304,7 +307,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn help_shows_the_value_of_no_variable() {
+    fn help_hides_environment_variable_values() {
         for (command, option) in all_options() {
             let is_hidden = option.get_env().is_none() || option.is_hide_env_values_set();
             assert!(is_hidden, "{command} --{}", option.get_id());
@@ -328,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn every_database_and_policy_option_has_both_spellings() {
+    fn database_and_policy_options_have_both_spellings() {
         let groups = [
             (["db", "database"], ["databases", "database-name"]),
             (["rp", "retention-policy"], ["retention", "policy"]),
@@ -363,7 +366,7 @@ mod tests {
                 let matches = probe.clone().try_get_matches_from(["probe", address]);
                 let url = matches
                     .ok()
-                    .and_then(|mut found| found.remove_one::<url::Url>("url"));
+                    .and_then(|mut matches| matches.remove_one::<url::Url>("url"));
                 let expected = format!("http://{address}/");
                 assert_eq!(url.map(String::from), Some(expected), "{command} {option}");
             }
@@ -373,28 +376,32 @@ mod tests {
     }
 
     #[test]
-    fn commands_ask_the_node_of_the_configuration_unless_they_are_told_of_another() {
-        let read = |command: clap::Command, line: &[&str]| {
-            let line = [&["hyperbytedb"], line].concat();
-            command.try_get_matches_from(line).unwrap()
+    fn url_defaults_to_configured_node_unless_given() {
+        let parse_args = |command: clap::Command, args: &[&str]| {
+            let args = [&["hyperbytedb"], args].concat();
+            command.try_get_matches_from(args).unwrap()
         };
-        let asks = |line: &[&str]| asks_default_node(&read(Arguments::command(), line));
-        assert!(asks(&["query", "SHOW DATABASES"]));
-        assert!(asks(&["cluster", "status"]));
-        for line in [
+        let uses_default =
+            |args: &[&str]| uses_default_url(&parse_args(Arguments::command(), args));
+        assert!(uses_default(&["query", "SHOW DATABASES"]));
+        assert!(uses_default(&["cluster", "status"]));
+        for args in [
             &["query", "--url", "https://other:1", "SHOW DATABASES"][..],
             &["cluster", "status", "--url", "https://other:1"],
             &["cluster", "--url", "https://other:1", "status"],
             &["serve"],
             &["version"],
         ] {
-            assert!(!asks(line), "{line:?}");
+            assert!(!uses_default(args), "{args:?}");
         }
-        let own = (
+        let configured_node = (
             "https://127.0.0.1:1".to_string(),
             Some("own.pem".to_string()),
         );
-        let matches = read(asking(own), &["query", "SHOW DATABASES"]);
+        let matches = parse_args(
+            command_with_default_url(configured_node),
+            &["query", "SHOW DATABASES"],
+        );
         let (_, query) = matches.subcommand().unwrap();
         let value = |name: &str| query.get_raw(name).unwrap().next().unwrap();
         assert_eq!(value("url"), "https://127.0.0.1:1");

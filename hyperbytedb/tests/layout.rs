@@ -9,7 +9,7 @@ mod arrows;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use arrows::Arrows;
+use arrows::LayerRules;
 
 /// From bottom to top: an entry may use those in earlier rows.
 type Levels = &'static [&'static [&'static str]];
@@ -56,16 +56,16 @@ const MODULES: &[(&str, Levels)] = &[
 ];
 
 #[test]
-fn folders_use_what_stands_below_them() {
+fn modules_depend_only_on_lower_layers() {
     for &(source, levels) in MODULES {
-        let arrows = Arrows {
+        let rules = LayerRules {
             levels,
             exceptions: &[],
             top: &["cli", "lib", "main"],
             tests: &["tests", "cost"],
         };
-        let wrong = arrows.wrong(&Path::new(env!("CARGO_MANIFEST_DIR")).join(source));
-        assert!(wrong.is_empty(), "{wrong:#?}");
+        let violations = rules.violations(&Path::new(env!("CARGO_MANIFEST_DIR")).join(source));
+        assert!(violations.is_empty(), "{violations:#?}");
     }
 }
 
@@ -75,7 +75,7 @@ const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
 /// Each library below the program, and the other libraries that it may use. Those of the subcommands (`client`,
 /// `import`, `migrate`, `commands`) use none of the server's, and the other way round.
 #[rustfmt::skip]
-const CRATES: &[(&str, &[&str])] = &[
+const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("chdb", &[]),
     ("http-client", &[]),
     ("influxdb-files", &[]),
@@ -122,10 +122,12 @@ fn dependencies(name: &str) -> Vec<String> {
 
 #[test]
 fn crates_use_what_stands_below_them() {
-    let libraries: Vec<&str> = CRATES.iter().map(|(name, _)| *name).collect();
+    let libraries: Vec<&str> = ALLOWED_DEPENDENCIES.iter().map(|(name, _)| *name).collect();
     for entry in fs::read_dir(crates_directory()).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
-        let listed = CRATES.iter().find(|(listed, _)| *listed == name);
+        let listed = ALLOWED_DEPENDENCIES
+            .iter()
+            .find(|(listed, _)| *listed == name);
         let (_, allowed) = listed.unwrap_or_else(|| panic!("{name} is missing in CRATES"));
         for used in dependencies(&name) {
             let used = used.as_str();

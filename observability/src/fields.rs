@@ -15,33 +15,33 @@ pub(crate) struct PlainFields;
 
 impl<'writer> FormatFields<'writer> for PlainFields {
     fn format_fields<R: RecordFields>(&self, writer: Writer<'writer>, fields: R) -> fmt::Result {
-        let mut line = Line {
+        let mut line = LineVisitor {
             writer,
             is_empty: true,
-            written: Ok(()),
+            result: Ok(()),
         };
         fields.record(&mut line);
-        line.written
+        line.result
     }
 }
 
-struct Line<'writer> {
+struct LineVisitor<'writer> {
     writer: Writer<'writer>,
     is_empty: bool,
-    written: fmt::Result,
+    result: fmt::Result,
 }
 
-impl Line<'_> {
+impl LineVisitor<'_> {
     fn write(&mut self, field: &Field, value: impl FnOnce(&mut Writer<'_>) -> fmt::Result) {
-        if self.written.is_err() {
+        if self.result.is_err() {
             return;
         }
-        self.written = self
-            .begin(field.name())
+        self.result = self
+            .write_name(field.name())
             .and_then(|()| value(&mut self.writer));
     }
 
-    fn begin(&mut self, name: &str) -> fmt::Result {
+    fn write_name(&mut self, name: &str) -> fmt::Result {
         if !std::mem::replace(&mut self.is_empty, false) {
             self.writer.write_char(' ')?;
         }
@@ -59,7 +59,7 @@ fn is_plain(text: &str) -> bool {
         .all(|byte| matches!(byte, b' '..=b'~') && !matches!(byte, b'"' | b'\\'))
 }
 
-impl Visit for Line<'_> {
+impl Visit for LineVisitor<'_> {
     fn record_str(&mut self, field: &Field, value: &str) {
         if field.name() == "message" {
             return self.record_debug(field, &format_args!("{value}"));
@@ -94,9 +94,9 @@ mod tests {
     use super::*;
 
     #[derive(Clone, Default)]
-    struct Log(Arc<Mutex<Vec<u8>>>);
+    struct LogBuffer(Arc<Mutex<Vec<u8>>>);
 
-    impl std::io::Write for Log {
+    impl std::io::Write for LogBuffer {
         fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
             self.0.lock().unwrap().extend_from_slice(bytes);
             Ok(bytes.len())
@@ -107,7 +107,7 @@ mod tests {
         }
     }
 
-    impl<'a> MakeWriter<'a> for Log {
+    impl<'a> MakeWriter<'a> for LogBuffer {
         type Writer = Self;
 
         fn make_writer(&'a self) -> Self {
@@ -117,7 +117,7 @@ mod tests {
 
     /// The lines that the given layer logs for some spans and events.
     fn lines(plain: bool) -> String {
-        let log = Log::default();
+        let log = LogBuffer::default();
         let layer = tracing_subscriber::fmt::layer()
             .with_ansi(false)
             .without_time()
@@ -131,7 +131,7 @@ mod tests {
             let path = "/wr\u{1b}ite\nline";
             let span =
                 tracing::info_span!("request", id = forged, path, status = tracing::field::Empty);
-            let _inside = span.enter();
+            let _guard = span.enter();
             span.record("status", 204);
             let error: &(dyn Error + 'static) = &std::fmt::Error;
             tracing::info!(
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_those_of_the_library() {
+    fn output_matches_tracing_subscriber() {
         let plain = lines(true);
         assert_eq!(plain, lines(false));
         assert!(plain.contains(r#"id="a\" path=\"/b""#), "{plain}");

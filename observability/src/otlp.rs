@@ -17,7 +17,7 @@ use tracing_opentelemetry::OpenTelemetryLayer;
 use tracing_subscriber::registry::LookupSpan;
 
 /// The maximum length of an attribute's text in bytes.
-const TEXT_BYTES_MAX: usize = 1024;
+const MAX_TEXT_BYTES: usize = 1024;
 
 /// The layer that passes the given fraction of traces to `queue`. Spans carry only their own fields: log events may
 /// quote user data, so an error event does no more than mark its span as failed.
@@ -65,9 +65,9 @@ impl<P: SpanProcessor> SpanProcessor for SpanNormalizer<P> {
         for attribute in &mut span.attributes {
             if let Value::String(text) = &attribute.value
                 && let text = text.as_str()
-                && text.len() > TEXT_BYTES_MAX
+                && text.len() > MAX_TEXT_BYTES
             {
-                attribute.value = text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
+                attribute.value = text[..text.floor_char_boundary(MAX_TEXT_BYTES)]
                     .to_string()
                     .into();
             }
@@ -109,27 +109,27 @@ mod tests {
         }
     }
 
-    fn spans_at(ratio: f64, run: impl FnOnce()) -> Vec<SpanData> {
-        let (spans, ended) = channel();
+    fn collect_spans(ratio: f64, run: impl FnOnce()) -> Vec<SpanData> {
+        let (queue, finished) = channel();
         let layer = layer(
-            SimpleSpanProcessor::new(ChannelExporter(spans)),
+            SimpleSpanProcessor::new(ChannelExporter(queue)),
             "test",
             ratio,
         );
         let subscriber = tracing_subscriber::registry().with(layer);
         ::tracing::subscriber::with_default(subscriber, run);
-        ended.try_iter().flatten().collect()
+        finished.try_iter().flatten().collect()
     }
 
     #[test]
-    fn a_child_belongs_to_the_trace_of_its_parent() {
-        let ended = spans_at(1.0, || {
+    fn child_span_joins_parent_trace() {
+        let finished = collect_spans(1.0, || {
             let outer = ::tracing::info_span!("outer", id = "x", count = 3_i64);
             outer.in_scope(|| {
                 ::tracing::info_span!("inner").in_scope(|| ::tracing::error!("no"));
             });
         });
-        let (inner, outer) = (&ended[0], &ended[1]);
+        let (inner, outer) = (&finished[0], &finished[1]);
         assert_eq!((&*inner.name, &*outer.name), ("inner", "outer"));
         assert_eq!(inner.span_context.trace_id(), outer.span_context.trace_id());
         assert_eq!(inner.parent_span_id, outer.span_context.span_id());
@@ -146,20 +146,20 @@ mod tests {
     }
 
     #[test]
-    fn a_ratio_of_zero_sends_nothing_and_children_follow_their_root() {
+    fn sampling_keeps_or_drops_entire_traces() {
         let nested = || {
             let outer = ::tracing::info_span!("outer");
             outer.in_scope(|| ::tracing::info_span!("inner").in_scope(|| {}));
         };
-        assert!(spans_at(0.0, nested).is_empty());
+        assert!(collect_spans(0.0, nested).is_empty());
         for _ in 0..50 {
-            assert!(matches!(spans_at(0.5, nested).len(), 0 | 2));
+            assert!(matches!(collect_spans(0.5, nested).len(), 0 | 2));
         }
     }
 
     #[test]
     fn spans_truncate_long_texts_and_omit_log_events() {
-        let ended = spans_at(1.0, || {
+        let ended = collect_spans(1.0, || {
             ::tracing::info_span!("request", path = "€".repeat(1000)).in_scope(|| {
                 ::tracing::error!(error = "secret", "secret");
                 ::tracing::error!(error = "secret");

@@ -12,41 +12,46 @@ use opentelemetry_sdk::trace::{BatchConfigBuilder, BatchSpanProcessor, SpanData,
 use tokio::runtime::Runtime;
 
 /// The maximum number of spans that wait to be sent. Further spans are dropped.
-const QUEUE: usize = 8192;
+const QUEUE_CAPACITY: usize = 8192;
 /// The maximum number of spans in one request.
-const BATCH: usize = 512;
+const MAX_BATCH_SPANS: usize = 512;
 /// The maximum time that a span waits for a batch to fill.
-const WAIT: Duration = Duration::from_secs(1);
+const BATCH_DELAY: Duration = Duration::from_secs(1);
 /// The timeout for a collector's response.
-const LIMIT: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of attempts to send spans.
-const TRIES: usize = 5;
+const MAX_ATTEMPTS: usize = 5;
 /// The pause after the first failed attempt. It doubles with each further one.
-const AGAIN: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// The time for all attempts and their pauses.
 const EXPORT_DEADLINE: Duration = Duration::from_secs(40);
 
 /// A collector's address.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Target {
+pub(crate) struct CollectorEndpoint {
     /// The host and port.
     authority: String,
     path: String,
 }
 
-impl Target {
+impl CollectorEndpoint {
     /// Parses `http://host[:port][/path]`. Traces are sent to `/v1/traces` below the path.
     pub(crate) fn parse(endpoint: &str) -> Result<Self, String> {
-        let wrong = |what: &str| Err(format!("{:?} {what}", crate::secrets::redact_url(endpoint)));
+        let invalid = |reason: &str| {
+            Err(format!(
+                "{:?} {reason}",
+                crate::secrets::redact_url(endpoint)
+            ))
+        };
         let uri: hyper::Uri = match endpoint.parse() {
             Ok(uri) => uri,
-            Err(_) => return wrong("is not a URL such as http://127.0.0.1:4318"),
+            Err(_) => return invalid("is not a URL such as http://127.0.0.1:4318"),
         };
         if uri.scheme_str() != Some("http") {
-            return wrong("must begin with http:// (TLS to collectors is not supported)");
+            return invalid("must begin with http:// (TLS to collectors is not supported)");
         }
         let Some(host) = uri.host().filter(|host| !host.is_empty()) else {
-            return wrong("has no host");
+            return invalid("has no host");
         };
         Ok(Self {
             authority: format!("{host}:{}", uri.port_u16().unwrap_or(4318)),
@@ -68,16 +73,16 @@ pub(crate) struct Exporter {
 
 impl Exporter {
     /// Starts the thread and returns the queue for spans.
-    pub(crate) fn start(target: &Target) -> std::io::Result<BatchSpanProcessor> {
+    pub(crate) fn start(target: &CollectorEndpoint) -> std::io::Result<BatchSpanProcessor> {
         let retries = RetryPolicy::recommended()
-            .with_max_retries(TRIES - 1)
-            .with_initial_delay(AGAIN)
+            .with_max_retries(MAX_ATTEMPTS - 1)
+            .with_initial_delay(INITIAL_BACKOFF)
             .with_max_delay(EXPORT_DEADLINE);
         let otlp = opentelemetry_otlp::SpanExporter::builder()
             .with_http()
             .with_protocol(Protocol::HttpJson)
             .with_endpoint(format!("http://{}{}", target.authority, target.path))
-            .with_http_client(HyperClient::with_default_connector(LIMIT, None))
+            .with_http_client(HyperClient::with_default_connector(RESPONSE_TIMEOUT, None))
             .with_retry_policy(retries)
             .with_timeout(EXPORT_DEADLINE)
             .build()
@@ -95,9 +100,9 @@ impl Exporter {
             failing: AtomicBool::new(false),
         };
         let batches = BatchConfigBuilder::default()
-            .with_max_queue_size(QUEUE)
-            .with_max_export_batch_size(BATCH)
-            .with_scheduled_delay(WAIT)
+            .with_max_queue_size(QUEUE_CAPACITY)
+            .with_max_export_batch_size(MAX_BATCH_SPANS)
+            .with_scheduled_delay(BATCH_DELAY)
             .build();
         Ok(BatchSpanProcessor::builder(exporter)
             .with_batch_config(batches)
@@ -134,12 +139,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn endpoints_are_plain_http_urls() {
-        let target = |authority: &str, path: &str| Target {
+    fn endpoint_must_be_http_url() {
+        let target = |authority: &str, path: &str| CollectorEndpoint {
             authority: authority.to_string(),
             path: path.to_string(),
         };
-        for (endpoint, wanted) in [
+        for (endpoint, expected) in [
             (
                 "http://127.0.0.1:4318",
                 target("127.0.0.1:4318", "/v1/traces"),
@@ -147,10 +152,10 @@ mod tests {
             ("http://otel/", target("otel:4318", "/v1/traces")),
             ("http://[::1]:9/a/", target("[::1]:9", "/a/v1/traces")),
         ] {
-            assert_eq!(Target::parse(endpoint), Ok(wanted));
+            assert_eq!(CollectorEndpoint::parse(endpoint), Ok(expected));
         }
-        for wrong in ["", "otel:4318", "https://otel:4318", "http://", "/v1"] {
-            assert!(Target::parse(wrong).is_err(), "{wrong}");
+        for invalid in ["", "otel:4318", "https://otel:4318", "http://", "/v1"] {
+            assert!(CollectorEndpoint::parse(invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -8,11 +8,11 @@ const SECRET_PARAMETERS: [&str; 3] = ["p", "password", "token"];
 /// values of secret parameters.
 #[must_use]
 pub fn redact_url(url: &str) -> String {
-    let Some((front, address)) = url.rsplit_once('@') else {
+    let Some((prefix, address)) = url.rsplit_once('@') else {
         return redact_parameters(url);
     };
-    let scheme = front.find("://").map_or("", |end| &front[..end + 3]);
-    if redact_parameters(front) != front {
+    let scheme = prefix.find("://").map_or("", |end| &prefix[..end + 3]);
+    if redact_parameters(prefix) != prefix {
         // The `@` is part of a secret parameter, or follows one.
         return format!("{scheme}{REDACTED}");
     }
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_are_removed_from_valid_and_invalid_urls() {
+    fn redact_url_handles_valid_and_invalid_urls() {
         for (url, redacted) in [
             ("http://u:p@ss@host:port", "http://[REDACTED]@host:port"),
             ("https://u:a/b c#d@host", "https://[REDACTED]@host"),
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_keeps_everything_but_the_credentials() {
+    fn redact_urls_in_text_removes_only_credentials() {
         assert_eq!(
             redact_urls_in("me@home: ALL 'http://u:p@a:1', 'udp://b:2?token=t'\n"),
             "me@home: ALL 'http://[REDACTED]@a:1', 'udp://b:2?token=[REDACTED]'\n"

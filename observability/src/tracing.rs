@@ -10,11 +10,11 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
 use crate::fields::PlainFields;
-use crate::otlp_export::{Exporter, Target};
+use crate::otlp_export::{CollectorEndpoint, Exporter};
 
 /// The settings for logs and traces.
 #[derive(Debug, Clone, Copy)]
-pub struct Settings<'a> {
+pub struct TracingSettings<'a> {
     /// `error`, `warn`, `info`, `debug`, `trace`, or a filter such as `info,storage=debug`. The environment variable
     /// `RUST_LOG` overrides it.
     pub level: &'a str,
@@ -31,43 +31,43 @@ pub struct Settings<'a> {
 }
 
 /// The current level and the handle to change it. Both apply to the whole process.
-struct Level {
+struct LevelState {
     text: Mutex<String>,
     filter: reload::Handle<EnvFilter, Registry>,
 }
 
-static LEVEL: OnceLock<Level> = OnceLock::new();
+static LEVEL: OnceLock<LevelState> = OnceLock::new();
 
 /// Sets up logging for the process.
 ///
 /// # Errors
 /// When the level or endpoint is invalid, or logging is already set up.
-pub fn init(settings: &Settings<'_>) -> Result<(), String> {
-    let from_outside = std::env::var(EnvFilter::DEFAULT_ENV).ok();
-    let text = match &from_outside {
+pub fn init(settings: &TracingSettings<'_>) -> Result<(), String> {
+    let from_env = std::env::var(EnvFilter::DEFAULT_ENV).ok();
+    let text = match &from_env {
         Some(text) if EnvFilter::try_new(text).is_ok() => text.as_str(),
         _ => settings.level,
     };
-    let filter = filter_of(text).map_err(|error| format!("logging.level: {error}"))?;
+    let filter = parse_filter(text).map_err(|error| format!("logging.level: {error}"))?;
     let (filter, handle) = reload::Layer::new(filter);
-    let lines = fmt::layer()
+    let log_layer = fmt::layer()
         .with_ansi(std::io::stderr().is_terminal())
         .with_writer(std::io::stderr);
-    let lines = match settings.format {
-        "json" => lines.json().with_filter(filter).boxed(),
-        _ => lines
+    let log_layer = match settings.format {
+        "json" => log_layer.json().with_filter(filter).boxed(),
+        _ => log_layer
             .with_target(false)
             .fmt_fields(PlainFields)
             .with_filter(filter)
             .boxed(),
     };
-    let spans = otlp(settings)?;
+    let span_layer = otlp_layer(settings)?;
     tracing_subscriber::registry()
-        .with(lines)
-        .with(spans)
+        .with(log_layer)
+        .with(span_layer)
         .try_init()
         .map_err(|error| error.to_string())?;
-    let level = Level {
+    let level = LevelState {
         text: Mutex::new(text.to_string()),
         filter: handle,
     };
@@ -78,22 +78,22 @@ pub fn init(settings: &Settings<'_>) -> Result<(), String> {
 
 /// The layer that sends spans, if an endpoint is configured. It has its own filter, so traces do not depend on the log
 /// level.
-fn otlp<S>(settings: &Settings<'_>) -> Result<Option<impl Layer<S> + use<S>>, String>
+fn otlp_layer<S>(settings: &TracingSettings<'_>) -> Result<Option<impl Layer<S> + use<S>>, String>
 where
     S: ::tracing::Subscriber + for<'a> tracing_subscriber::registry::LookupSpan<'a>,
 {
     if settings.otlp_endpoint.is_empty() {
         return Ok(None);
     }
-    let target = Target::parse(settings.otlp_endpoint)
+    let target = CollectorEndpoint::parse(settings.otlp_endpoint)
         .map_err(|error| format!("logging.otlp_endpoint: {error}"))?;
     let spans = Exporter::start(&target).map_err(|error| {
         format!("logging.otlp_endpoint: cannot start the exporter thread: {error}")
     })?;
     let crates = settings.crates.iter();
-    let wanted = Targets::new().with_targets(crates.map(|name| (*name, ::tracing::Level::DEBUG)));
+    let targets = Targets::new().with_targets(crates.map(|name| (*name, ::tracing::Level::DEBUG)));
     let layer = crate::otlp::layer(spans, settings.service, settings.otlp_sample_ratio);
-    Ok(Some(layer.with_filter(wanted)))
+    Ok(Some(layer.with_filter(targets)))
 }
 
 /// Checks a collector's URL.
@@ -101,7 +101,7 @@ where
 /// # Errors
 /// A description of the error.
 pub fn check_endpoint(endpoint: &str) -> Result<(), String> {
-    Target::parse(endpoint).map(|_| ())
+    CollectorEndpoint::parse(endpoint).map(|_| ())
 }
 
 /// Checks a level or filter.
@@ -109,10 +109,10 @@ pub fn check_endpoint(endpoint: &str) -> Result<(), String> {
 /// # Errors
 /// A description of the error.
 pub fn check_level(level: &str) -> Result<(), String> {
-    filter_of(level).map(|_| ())
+    parse_filter(level).map(|_| ())
 }
 
-fn filter_of(level: &str) -> Result<EnvFilter, String> {
+fn parse_filter(level: &str) -> Result<EnvFilter, String> {
     if level.trim().is_empty() {
         return Err("must not be empty".to_string());
     }
@@ -141,14 +141,14 @@ pub fn level() -> Option<String> {
 /// # Errors
 /// When the level is invalid, or before [`init`].
 pub fn set_level(text: &str) -> Result<(), String> {
-    let filter = filter_of(text)?;
+    let filter = parse_filter(text)?;
     let level = LEVEL.get().ok_or("logging is not set up")?;
-    let mut held = level.text.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut current = level.text.lock().unwrap_or_else(PoisonError::into_inner);
     level
         .filter
         .reload(filter)
         .map_err(|error| error.to_string())?;
-    *held = text.to_string();
+    *current = text.to_string();
     Ok(())
 }
 
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_and_filters_are_understood_and_others_refused() {
+    fn check_level_accepts_only_levels_and_filters() {
         for good in ["info", "WARN", "off", "info,storage=debug", "storage=trace"] {
             assert_eq!(check_level(good), Ok(()), "{good}");
         }

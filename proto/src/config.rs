@@ -7,15 +7,17 @@ mod section;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-pub use address::{Peer, PeerError, Scheme, SeedSet, fingerprint, host_of, parse_peers, seed_set};
-pub use file::{Toml, mistake_in};
-pub use section::{Key, Section};
+pub use address::{
+    AddressError, PeerAddress, Scheme, SeedSet, fingerprint, host_part, parse_peers, seed_set,
+};
+pub use file::{Toml, describe_toml_error};
+pub use section::{ConfigKey, ConfigSection};
 
-use crate::ids::NODE_ID_MAX;
-use crate::limits::MESSAGE_BYTES_MAX;
+use crate::ids::MAX_NODE_ID;
+use crate::limits::MAX_MESSAGE_BYTES;
 
 /// The maximum length of a Unix socket's path: the address can hold 107 bytes on Linux and 103 on other systems.
-pub const SOCKET_PATH_BYTES_MAX: usize = 100;
+pub const MAX_SOCKET_PATH_BYTES: usize = 100;
 /// The database's socket in `socket_dir`.
 pub const DATABASE_SOCKET: &str = "database.sock";
 /// The replicator's socket in `socket_dir`.
@@ -23,10 +25,10 @@ pub const REPLICATOR_SOCKET: &str = "replicator.sock";
 /// The default port of replicators.
 pub const REPLICATOR_PORT: u16 = 8087;
 /// The maximum number of nodes in a cluster.
-pub const MEMBERS_MAX: usize = 64;
+pub const MAX_MEMBERS: usize = 64;
 
 /// Keys that are accepted but have no effect.
-pub const WITHOUT_EFFECT: &[&str] = &[
+pub const IGNORED_KEYS: &[&str] = &[
     "cluster.replication_max_retries",
     "cluster.replication_queue_depth",
     "cluster.replication_max_inflight_batches",
@@ -132,7 +134,7 @@ crate::section! {
     pub struct Replication {
         /// `async`: when the write is on this node's disk. `sync_quorum`: when it is on the disks of
         /// `cluster.replication.sync_quorum.min_acks` nodes.
-        pub mode: Mode = Mode::Async,
+        pub mode: ReplicationMode = ReplicationMode::Async,
         /// Milliseconds that a write waits for other nodes before it fails with 503. The write may still succeed.
         pub ack_timeout_ms: u64 = 5000,
         /// The number of nodes that `sync_quorum` mode waits for.
@@ -143,7 +145,7 @@ crate::section! {
 /// The moment at which a write without an explicit `consistency` is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Mode {
+pub enum ReplicationMode {
     /// When it is durable on this node.
     Async,
     /// When it is durable on as many nodes as `sync_quorum` requires.
@@ -180,15 +182,15 @@ impl<'de> Deserialize<'de> for MinAcks {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Deserialize)]
         #[serde(untagged)]
-        enum Told {
+        enum RawValue {
             Number(u32),
             Text(String),
         }
-        let told = Told::deserialize(deserializer)?;
-        let number = match &told {
-            Told::Number(number) => Some(*number),
-            Told::Text(text) if text == "majority" => return Ok(MinAcks::Majority),
-            Told::Text(text) => text.parse().ok(),
+        let raw = RawValue::deserialize(deserializer)?;
+        let number = match &raw {
+            RawValue::Number(number) => Some(*number),
+            RawValue::Text(text) if text == "majority" => return Ok(MinAcks::Majority),
+            RawValue::Text(text) => text.parse().ok(),
         };
         number.map(MinAcks::Number).ok_or_else(|| {
             serde::de::Error::custom("min_acks: expected \"majority\" or a number of nodes")
@@ -214,7 +216,7 @@ crate::section! {
 
 /// Settings of other sections that a cluster depends on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Surroundings {
+pub struct SecuritySettings {
     pub auth_enabled: bool,
     pub tls_enabled: bool,
     /// Whether clients, and therefore peers, must present certificates.
@@ -226,39 +228,39 @@ impl Cluster {
     #[must_use]
     pub fn replicator_address(&self) -> String {
         match self.replicator_addr.as_str() {
-            "" => format!("{}:{REPLICATOR_PORT}", host_of(&self.cluster_addr)),
-            given => given.to_string(),
+            "" => format!("{}:{REPLICATOR_PORT}", host_part(&self.cluster_addr)),
+            address => address.to_string(),
         }
     }
 
     /// The path of a socket in `socket_dir`.
     #[must_use]
-    pub fn socket(&self, name: &str) -> String {
+    pub fn socket_path(&self, name: &str) -> String {
         format!("{}/{name}", self.socket_dir.trim_end_matches('/'))
     }
 
     /// The directory of the hints.
     #[must_use]
     pub fn hints_dir(&self) -> String {
-        self.part_dir(&self.replication_log_dir, "hints")
+        self.subdirectory(&self.replication_log_dir, "hints")
     }
 
     /// The directory of Raft's log and identity.
     #[must_use]
     pub fn raft_dir(&self) -> String {
-        self.part_dir(&self.raft_dir, "raft")
+        self.subdirectory(&self.raft_dir, "raft")
     }
 
     /// The directory of the cursors.
     #[must_use]
     pub fn state_dir(&self) -> String {
-        self.part_dir("", "state")
+        self.subdirectory("", "state")
     }
 
-    fn part_dir(&self, given: &str, name: &str) -> String {
-        match given {
+    fn subdirectory(&self, configured: &str, name: &str) -> String {
+        match configured {
             "" => format!("{}/{name}", self.replicator_dir.trim_end_matches('/')),
-            given => given.to_string(),
+            configured => configured.to_string(),
         }
     }
 
@@ -266,109 +268,110 @@ impl Cluster {
     /// otherwise that entry would be sent again for ever, and block all later ones.
     #[must_use]
     pub fn body_limit_bytes(&self) -> usize {
-        let asked = match self.replicate_body_limit_bytes {
+        let limit = match self.replicate_body_limit_bytes {
             0 => self.replication_max_coalesce_body_bytes.saturating_mul(4),
-            given => given,
+            configured => configured,
         };
-        asked.max(MESSAGE_BYTES_MAX)
+        limit.max(MAX_MESSAGE_BYTES)
     }
 
     /// All validation errors, each as a message that begins with the key. Empty if the cluster is disabled.
     #[must_use]
-    pub fn mistakes(&self, around: Surroundings) -> Vec<String> {
+    pub fn validate(&self, security: SecuritySettings) -> Vec<String> {
         if !self.enabled {
             return Vec::new();
         }
-        let mut mistakes = Vec::new();
-        let mut unless = |holds: bool, told: &str| {
-            if !holds {
-                mistakes.push(told.to_string());
+        let mut errors = Vec::new();
+        let mut require = |condition: bool, message: &str| {
+            if !condition {
+                errors.push(message.to_string());
             }
         };
-        unless(
-            (1..=NODE_ID_MAX).contains(&self.node_id),
+        require(
+            (1..=MAX_NODE_ID).contains(&self.node_id),
             "cluster.node_id: must be 1 to 1023",
         );
-        self.check_addresses(&mut unless);
-        self.check_secret(around, &mut unless);
-        self.check_numbers(&mut unless);
-        match parse_peers(&self.peers, around.tls_enabled) {
+        self.check_addresses(&mut require);
+        self.check_secret(security, &mut require);
+        self.check_numbers(&mut require);
+        match parse_peers(&self.peers, security.tls_enabled) {
             Ok(peers) => {
                 let others = peers.iter().map(|peer| peer.address.as_str());
-                unless(
-                    peers.len() < MEMBERS_MAX,
+                require(
+                    peers.len() < MAX_MEMBERS,
                     "cluster.peers: a cluster has at most 64 nodes",
                 );
                 let count = seed_set(&self.cluster_addr, others.clone()).addresses.len();
                 let expected = peers.len() + 1;
-                let own = usize::from(others.clone().any(|other| other == self.cluster_addr));
-                unless(
-                    count + own == expected,
+                let self_count =
+                    usize::from(others.clone().any(|other| other == self.cluster_addr));
+                require(
+                    count + self_count == expected,
                     "cluster.peers: contains an address twice",
                 );
             }
             Err(errors) => errors.iter().for_each(|error| {
-                unless(false, &format!("cluster.peers: {error}"));
+                require(false, &format!("cluster.peers: {error}"));
             }),
         }
-        mistakes
+        errors
     }
 
-    fn check_addresses(&self, unless: &mut impl FnMut(bool, &str)) {
-        let mut address = |key: &str, value: &str| match address::check(value) {
+    fn check_addresses(&self, require: &mut impl FnMut(bool, &str)) {
+        let mut check_address = |key: &str, value: &str| match address::check(value) {
             Ok(()) => {}
-            Err(error) => unless(false, &format!("cluster.{key}: {error}")),
+            Err(error) => require(false, &format!("cluster.{key}: {error}")),
         };
-        address("cluster_addr", &self.cluster_addr);
-        address("replicator_addr", &self.replicator_address());
+        check_address("cluster_addr", &self.cluster_addr);
+        check_address("replicator_addr", &self.replicator_address());
         for (key, value) in [
             ("database_grpc_addr", &self.database_grpc_addr),
             ("replicator_grpc_addr", &self.replicator_grpc_addr),
         ] {
             if !value.is_empty() {
-                address(key, value);
+                check_address(key, value);
             }
         }
-        unless(
+        require(
             self.database_grpc_addr.is_empty() == self.replicator_grpc_addr.is_empty(),
             "cluster.database_grpc_addr, cluster.replicator_grpc_addr: set both or neither",
         );
-        unless(
+        require(
             self.cluster_addr != self.replicator_address(),
             "cluster.replicator_addr: must differ from the database address, cluster.cluster_addr",
         );
         if self.database_grpc_addr.is_empty() {
             let longest = [DATABASE_SOCKET, REPLICATOR_SOCKET]
-                .map(|name| self.socket(name).len())
+                .map(|name| self.socket_path(name).len())
                 .into_iter()
                 .max();
-            unless(
-                longest.is_some_and(|bytes| bytes <= SOCKET_PATH_BYTES_MAX),
+            require(
+                longest.is_some_and(|bytes| bytes <= MAX_SOCKET_PATH_BYTES),
                 "cluster.socket_dir: path is too long: the socket paths in it must not exceed 100 bytes",
             );
         }
     }
 
-    fn check_secret(&self, around: Surroundings, unless: &mut impl FnMut(bool, &str)) {
+    fn check_secret(&self, security: SecuritySettings, require: &mut impl FnMut(bool, &str)) {
         let has_secret = !self.secret.is_empty();
-        unless(
-            has_secret || !around.auth_enabled || around.has_client_ca,
+        require(
+            has_secret || !security.auth_enabled || security.has_client_ca,
             "cluster.secret: is required to authenticate nodes when auth.enabled is on and no CA for client \
              certificates is set",
         );
-        unless(
+        require(
             has_secret || self.database_grpc_addr.is_empty(),
             "cluster.secret: is required when the database and the replicator communicate over TCP \
              (cluster.database_grpc_addr)",
         );
-        unless(
+        require(
             self.secret.bytes().all(|byte| (0x21..0x7f).contains(&byte)),
             "cluster.secret: must only contain visible ASCII characters without spaces, because it is sent in \
              a header",
         );
     }
 
-    fn check_numbers(&self, unless: &mut impl FnMut(bool, &str)) {
+    fn check_numbers(&self, require: &mut impl FnMut(bool, &str)) {
         let numbers = [
             ("heartbeat_interval_secs", self.heartbeat_interval_secs),
             (
@@ -389,18 +392,18 @@ impl Cluster {
             ),
         ];
         for (key, value) in numbers {
-            unless(value > 0, &format!("cluster.{key}: must be above 0"));
+            require(value > 0, &format!("cluster.{key}: must be above 0"));
         }
-        unless(
+        require(
             self.raft_election_timeout_ms >= self.raft_heartbeat_interval_ms.saturating_mul(2),
             "cluster.raft_election_timeout_ms: must be at least twice \
              cluster.raft_heartbeat_interval_ms",
         );
-        unless(
+        require(
             (64 << 10..=32 << 20).contains(&self.replication_max_coalesce_body_bytes),
             "cluster.replication_max_coalesce_body_bytes: must be 64 KiB to 32 MiB",
         );
-        unless(
+        require(
             self.replication.sync_quorum.min_acks != MinAcks::Number(0),
             "cluster.replication.sync_quorum.min_acks: must be at least 1, or \"majority\"",
         );
@@ -410,15 +413,15 @@ impl Cluster {
 impl HintedHandoff {
     /// All validation errors, each as a message that begins with the key.
     #[must_use]
-    pub fn mistakes(&self) -> Vec<String> {
-        let mut mistakes = Vec::new();
+    pub fn validate(&self) -> Vec<String> {
+        let mut errors = Vec::new();
         if self.enabled && self.max_hint_mb == 0 {
-            mistakes.push(
+            errors.push(
                 "hinted_handoff.max_hint_mb: must be above 0; set enabled = false to disable hints"
                     .to_string(),
             );
         }
-        mistakes
+        errors
     }
 }
 

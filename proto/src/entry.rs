@@ -15,11 +15,11 @@ pub const REPLICATED: u8 = 1;
 /// The number of bytes before the names.
 pub const FIXED_BYTES: usize = 1 + 8 + 1 + 1 + 5 * 8;
 /// The maximum length of a name in bytes.
-pub const NAME_BYTES_MAX: usize = 64 << 10;
+pub const MAX_NAME_BYTES: usize = 64 << 10;
 
 /// The type of the payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum EntryKind {
     /// One batch with the version of the entry.
     Batch,
     /// Rows with their own versions.
@@ -30,35 +30,40 @@ pub enum Kind {
     Migrated,
 }
 
-impl Kind {
+impl EntryKind {
     #[must_use]
     pub fn code(self) -> u8 {
         match self {
-            Kind::Batch => 1,
-            Kind::Rows => 2,
-            Kind::Marker => 3,
-            Kind::Migrated => 4,
+            EntryKind::Batch => 1,
+            EntryKind::Rows => 2,
+            EntryKind::Marker => 3,
+            EntryKind::Migrated => 4,
         }
     }
 
-    fn of(code: u8) -> Option<Self> {
-        [Kind::Batch, Kind::Rows, Kind::Marker, Kind::Migrated]
-            .into_iter()
-            .find(|kind| kind.code() == code)
+    fn from_code(code: u8) -> Option<Self> {
+        [
+            EntryKind::Batch,
+            EntryKind::Rows,
+            EntryKind::Marker,
+            EntryKind::Migrated,
+        ]
+        .into_iter()
+        .find(|kind| kind.code() == code)
     }
 }
 
 /// The header of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Header<'a> {
+pub struct EntryHeader<'a> {
     pub version: u64,
     pub flags: u8,
-    pub kind: Kind,
+    pub kind: EntryKind,
     pub origin_node: NodeId,
-    pub origin_log: LogId,
+    pub origin_wal: LogId,
     pub origin_position: u64,
     /// The position of the previous local entry in its WAL.
-    pub after: u64,
+    pub previous_position: u64,
     /// The schema index that the origin had reached when it accepted the entry.
     pub schema_index: u64,
     pub database: &'a str,
@@ -72,16 +77,16 @@ pub enum EntryError {
     #[error("entry header is truncated after {0} bytes")]
     TooShort(usize),
     #[error("unsupported entry format {0}; this version reads format {FORMAT}: upgrade this node")]
-    Format(u8),
+    UnsupportedFormat(u8),
     #[error("unknown entry kind {0}: upgrade this node")]
-    Kind(u8),
+    UnknownKind(u8),
     #[error("invalid origin node {0}; the maximum id is 1023")]
-    Node(u64),
-    #[error("{0} name is longer than {NAME_BYTES_MAX} bytes or not valid UTF-8")]
-    Name(&'static str),
+    InvalidNode(u64),
+    #[error("{0} name is longer than {MAX_NAME_BYTES} bytes or not valid UTF-8")]
+    InvalidName(&'static str),
 }
 
-impl<'a> Header<'a> {
+impl<'a> EntryHeader<'a> {
     /// Decodes the header of an entry.
     ///
     /// # Errors
@@ -89,33 +94,35 @@ impl<'a> Header<'a> {
     pub fn read(bytes: &'a [u8]) -> Result<Self, EntryError> {
         match bytes.first() {
             Some(&FORMAT) => {}
-            Some(&other) => return Err(EntryError::Format(other)),
+            Some(&other) => return Err(EntryError::UnsupportedFormat(other)),
             None => return Err(EntryError::TooShort(0)),
         }
-        let short = || EntryError::TooShort(bytes.len());
-        let (fixed, rest) = bytes.split_first_chunk::<FIXED_BYTES>().ok_or_else(short)?;
-        let number = |at: usize| {
-            let mut eight = [0; 8];
-            eight.copy_from_slice(&fixed[at..at + 8]);
-            u64::from_le_bytes(eight)
+        let too_short = || EntryError::TooShort(bytes.len());
+        let (fixed, rest) = bytes
+            .split_first_chunk::<FIXED_BYTES>()
+            .ok_or_else(too_short)?;
+        let read_u64 = |offset: usize| {
+            let mut buffer = [0; 8];
+            buffer.copy_from_slice(&fixed[offset..offset + 8]);
+            u64::from_le_bytes(buffer)
         };
-        let kind = Kind::of(fixed[10]).ok_or(EntryError::Kind(fixed[10]))?;
-        let node = number(11);
+        let kind = EntryKind::from_code(fixed[10]).ok_or(EntryError::UnknownKind(fixed[10]))?;
+        let node = read_u64(11);
         let origin_node = u32::try_from(node)
             .ok()
-            .filter(|node| *node <= crate::ids::NODE_ID_MAX)
-            .ok_or(EntryError::Node(node))?;
-        let (database, rest) = name(rest, "database", short)?;
-        let (policy, payload) = name(rest, "policy", short)?;
+            .filter(|node| *node <= crate::ids::MAX_NODE_ID)
+            .ok_or(EntryError::InvalidNode(node))?;
+        let (database, rest) = read_name(rest, "database", too_short)?;
+        let (policy, payload) = read_name(rest, "policy", too_short)?;
         Ok(Self {
-            version: number(1),
+            version: read_u64(1),
             flags: fixed[9],
             kind,
             origin_node: NodeId(origin_node),
-            origin_log: LogId(number(19)),
-            origin_position: number(27),
-            after: number(35),
-            schema_index: number(43),
+            origin_wal: LogId(read_u64(19)),
+            origin_position: read_u64(27),
+            previous_position: read_u64(35),
+            schema_index: read_u64(43),
             database,
             policy,
             payload,
@@ -130,7 +137,7 @@ impl<'a> Header<'a> {
 
     /// The time of its version in milliseconds since 1970.
     #[must_use]
-    pub fn millis(&self) -> u64 {
+    pub fn version_millis(&self) -> u64 {
         self.version >> 22
     }
 
@@ -138,17 +145,17 @@ impl<'a> Header<'a> {
     /// engine.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let names = self.database.len() + self.policy.len() + 8;
-        let mut out = Vec::with_capacity(FIXED_BYTES + names + self.payload.len());
+        let name_bytes = self.database.len() + self.policy.len() + 8;
+        let mut out = Vec::with_capacity(FIXED_BYTES + name_bytes + self.payload.len());
         out.push(FORMAT);
         out.extend_from_slice(&self.version.to_le_bytes());
         out.push(self.flags);
         out.push(self.kind.code());
         let numbers = [
             u64::from(self.origin_node.0),
-            self.origin_log.0,
+            self.origin_wal.0,
             self.origin_position,
-            self.after,
+            self.previous_position,
             self.schema_index,
         ];
         for number in numbers {
@@ -164,18 +171,18 @@ impl<'a> Header<'a> {
     }
 }
 
-fn name<'a>(
+fn read_name<'a>(
     bytes: &'a [u8],
-    what: &'static str,
-    short: impl Fn() -> EntryError,
+    label: &'static str,
+    too_short: impl Fn() -> EntryError,
 ) -> Result<(&'a str, &'a [u8]), EntryError> {
-    let (length, rest) = bytes.split_first_chunk::<4>().ok_or_else(&short)?;
+    let (length, rest) = bytes.split_first_chunk::<4>().ok_or_else(&too_short)?;
     let length = u32::from_le_bytes(*length) as usize;
-    if length > NAME_BYTES_MAX {
-        return Err(EntryError::Name(what));
+    if length > MAX_NAME_BYTES {
+        return Err(EntryError::InvalidName(label));
     }
-    let (name, rest) = rest.split_at_checked(length).ok_or_else(short)?;
-    let name = std::str::from_utf8(name).map_err(|_| EntryError::Name(what))?;
+    let (name, rest) = rest.split_at_checked(length).ok_or_else(too_short)?;
+    let name = std::str::from_utf8(name).map_err(|_| EntryError::InvalidName(label))?;
     Ok((name, rest))
 }
 
@@ -190,7 +197,7 @@ mod tests {
             any::<u64>(),
             0..4_u8,
             1..4_u8,
-            0..=crate::ids::NODE_ID_MAX,
+            0..=crate::ids::MAX_NODE_ID,
             any::<[u64; 4]>(),
             ".{0,20}",
             ".{0,20}",
@@ -199,66 +206,75 @@ mod tests {
 
     proptest! {
         #[test]
-        fn entries_are_read_as_they_were_written(parts in headers(), cut in any::<prop::sample::Index>()) {
+        fn header_round_trips_and_detects_truncation(parts in headers(), truncate_at in any::<prop::sample::Index>()) {
             let (payload, version, flags, kind, node, numbers, database, policy) = parts;
-            let header = Header {
+            let header = EntryHeader {
                 version,
                 flags,
-                kind: Kind::of(kind).unwrap(),
+                kind: EntryKind::from_code(kind).unwrap(),
                 origin_node: NodeId(node),
-                origin_log: LogId(numbers[0]),
+                origin_wal: LogId(numbers[0]),
                 origin_position: numbers[1],
-                after: numbers[2],
+                previous_position: numbers[2],
                 schema_index: numbers[3],
                 database: &database,
                 policy: &policy,
                 payload: &payload,
             };
             let bytes = header.encode();
-            prop_assert_eq!(Header::read(&bytes), Ok(header));
-            let head = bytes.len() - payload.len();
-            let cut = cut.index(head);
-            prop_assert_eq!(Header::read(&bytes[..cut]), Err(EntryError::TooShort(cut)));
+            prop_assert_eq!(EntryHeader::read(&bytes), Ok(header));
+            let header_length = bytes.len() - payload.len();
+            let truncate_at = truncate_at.index(header_length);
+            prop_assert_eq!(EntryHeader::read(&bytes[..truncate_at]), Err(EntryError::TooShort(truncate_at)));
         }
 
         #[test]
-        fn no_bytes_make_it_panic(mut bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let _told = Header::read(&bytes);
+        fn arbitrary_bytes_do_not_panic(mut bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+            let _result = EntryHeader::read(&bytes);
             if let Some(first) = bytes.first_mut() {
                 *first = FORMAT;
             }
-            let _told = Header::read(&bytes);
+            let _result = EntryHeader::read(&bytes);
         }
     }
 
     #[test]
-    fn what_is_unknown_is_named() {
+    fn invalid_header_fields_have_specific_errors() {
         let mut bytes = vec![0; 80];
-        assert_eq!(Header::read(&[]), Err(EntryError::TooShort(0)));
+        assert_eq!(EntryHeader::read(&[]), Err(EntryError::TooShort(0)));
         bytes[0] = 1;
-        assert_eq!(Header::read(&bytes), Err(EntryError::Format(1)));
+        assert_eq!(
+            EntryHeader::read(&bytes),
+            Err(EntryError::UnsupportedFormat(1))
+        );
         bytes[0] = 2;
         bytes[10] = 9;
-        assert_eq!(Header::read(&bytes), Err(EntryError::Kind(9)));
+        assert_eq!(EntryHeader::read(&bytes), Err(EntryError::UnknownKind(9)));
         bytes[10] = 1;
         bytes[12] = 4;
-        assert_eq!(Header::read(&bytes), Err(EntryError::Node(1024)));
+        assert_eq!(
+            EntryHeader::read(&bytes),
+            Err(EntryError::InvalidNode(1024))
+        );
         bytes[12] = 0;
         bytes[FIXED_BYTES..FIXED_BYTES + 4].copy_from_slice(&u32::MAX.to_le_bytes());
-        assert_eq!(Header::read(&bytes), Err(EntryError::Name("database")));
+        assert_eq!(
+            EntryHeader::read(&bytes),
+            Err(EntryError::InvalidName("database"))
+        );
     }
 
     /// The offsets of the fields must not change, since WALs on disk and older nodes contain them.
     #[test]
-    fn fields_lie_where_the_format_says() {
-        let header = Header {
+    fn header_layout_is_stable() {
+        let header = EntryHeader {
             version: 0x0102_0304_0506_0708,
             flags: 1,
-            kind: Kind::Marker,
+            kind: EntryKind::Marker,
             origin_node: NodeId(5),
-            origin_log: LogId(6),
+            origin_wal: LogId(6),
             origin_position: 7,
-            after: 8,
+            previous_position: 8,
             schema_index: 9,
             database: "d",
             policy: "p",
@@ -271,6 +287,6 @@ mod tests {
         }
         expected.extend_from_slice(b"\x01\0\0\0d\x01\0\0\0pxy");
         assert_eq!(bytes, expected);
-        assert_eq!(header.millis(), 0x0102_0304_0506_0708 >> 22);
+        assert_eq!(header.version_millis(), 0x0102_0304_0506_0708 >> 22);
     }
 }

@@ -96,7 +96,7 @@ codes! {
 impl ErrorCode {
     /// The code with a given text.
     #[must_use]
-    pub fn of(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|code| code.text() == text)
     }
 }
@@ -129,9 +129,9 @@ impl From<ClusterError> for Status {
 
 impl From<Status> for ClusterError {
     fn from(status: Status) -> Self {
-        let told = status.metadata().get(CODE_HEADER);
-        let told = told.and_then(|code| code.to_str().ok());
-        let code = match (told.and_then(ErrorCode::of), status.code()) {
+        let code_text = status.metadata().get(CODE_HEADER);
+        let code_text = code_text.and_then(|code| code.to_str().ok());
+        let code = match (code_text.and_then(ErrorCode::parse), status.code()) {
             (Some(code), _) => code,
             // The connection may have broken after the request was sent.
             (None, Code::DeadlineExceeded | Code::Cancelled | Code::Aborted | Code::Unknown) => {
@@ -154,19 +154,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_code_survives_the_way_through_grpc() {
+    fn every_code_round_trips_through_grpc() {
         for code in ErrorCode::ALL {
             let error = ClusterError::new(*code, "node2 does not answer");
             let status = Status::from(error.clone());
             assert_eq!(status.code(), code.grpc());
             assert_eq!(ClusterError::from(status), error);
-            assert_eq!(ErrorCode::of(code.text()), Some(*code));
+            assert_eq!(ErrorCode::parse(code.text()), Some(*code));
             assert!((400..600).contains(&code.http()));
         }
     }
 
     #[test]
-    fn what_the_library_says_has_a_code_too() {
+    fn plain_grpc_status_maps_to_error_code() {
         let code = |code| ClusterError::from(Status::new(code, "")).code;
         assert_eq!(code(Code::Unavailable), ErrorCode::NotReady);
         assert_eq!(code(Code::DeadlineExceeded), ErrorCode::OutcomeUnknown);

@@ -1,5 +1,5 @@
 //! The body of a replication request: WAL entries in order, each as a varint of its position, a varint of its length,
-//! and its bytes as in the WAL. Above [`COMPRESSED_FROM`] bytes the whole body is one zstd frame, indicated by
+//! and its bytes as in the WAL. Above [`COMPRESSION_THRESHOLD`] bytes the whole body is one zstd frame, indicated by
 //! `Content-Encoding: zstd`.
 //!
 //! A request covers the positions `(after, through]` of the origin's WAL. Positions without an entry in the body belong
@@ -15,9 +15,9 @@ pub const CONTENT_TYPE: &str = "application/vnd.hyperbytedb.entries.v1";
 /// The `Content-Encoding` of a compressed body.
 pub const ZSTD: &str = "zstd";
 /// Larger bodies are compressed.
-pub const COMPRESSED_FROM: usize = 4 << 10;
+pub const COMPRESSION_THRESHOLD: usize = 4 << 10;
 /// The maximum number of entries in a body.
-pub const ENTRIES_MAX: usize = 4096;
+pub const MAX_ENTRIES: usize = 4096;
 /// Higher levels save little, and cost processor time of the sender.
 const ZSTD_LEVEL: i32 = 1;
 
@@ -59,7 +59,7 @@ pub struct Frame {
 
 /// An encoded body.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Body {
+pub struct EncodedBody {
     pub bytes: Bytes,
     /// If true, the `Content-Encoding` is [`ZSTD`].
     pub is_compressed: bool,
@@ -71,20 +71,20 @@ pub enum FrameError {
     #[error("the body is truncated in entry {0}")]
     TooShort(usize),
     #[error("entry {0} has position {1}, which is not after the previous entry")]
-    Order(usize, u64),
+    OutOfOrder(usize, u64),
     #[error("a number in entry {0} has more than 64 bits")]
-    Number(usize),
+    VarintOverflow(usize),
     #[error("the body has more than {0} bytes")]
     TooLong(usize),
-    #[error("the body has more than {ENTRIES_MAX} entries")]
-    TooMany,
+    #[error("the body has more than {MAX_ENTRIES} entries")]
+    TooManyEntries,
     #[error("the body cannot be decompressed: {0}")]
     Compression(String),
 }
 
 /// The maximum number of bytes that a frame takes in a body.
 #[must_use]
-pub fn frame_bytes(entry_bytes: usize) -> usize {
+pub fn max_frame_bytes(entry_bytes: usize) -> usize {
     entry_bytes + 2 * 10
 }
 
@@ -92,93 +92,95 @@ pub fn frame_bytes(entry_bytes: usize) -> usize {
 ///
 /// # Errors
 /// When zstd fails.
-pub fn encode(frames: &[Frame]) -> Result<Body, FrameError> {
-    let bytes = frames.iter().map(|frame| frame_bytes(frame.entry.len()));
+pub fn encode(frames: &[Frame]) -> Result<EncodedBody, FrameError> {
+    let bytes = frames
+        .iter()
+        .map(|frame| max_frame_bytes(frame.entry.len()));
     let mut plain = Vec::with_capacity(bytes.sum());
     for frame in frames {
         encode_varint(frame.position, &mut plain);
         encode_varint(frame.entry.len() as u64, &mut plain);
         plain.extend_from_slice(&frame.entry);
     }
-    if plain.len() <= COMPRESSED_FROM {
-        return Ok(Body {
+    if plain.len() <= COMPRESSION_THRESHOLD {
+        return Ok(EncodedBody {
             bytes: plain.into(),
             is_compressed: false,
         });
     }
     let compressed = zstd::bulk::compress(&plain, ZSTD_LEVEL)
         .map_err(|error| FrameError::Compression(error.to_string()))?;
-    Ok(Body {
+    Ok(EncodedBody {
         bytes: compressed.into(),
         is_compressed: true,
     })
 }
 
-/// Decodes the entries of a body with at most `bytes_max` bytes after decompression. The entries share its memory.
+/// Decodes the entries of a body with at most `max_bytes` bytes after decompression. The entries share its memory.
 ///
 /// # Errors
 /// A description of the error; no entry of the body may be used then.
 pub fn decode(
     body: Bytes,
     is_compressed: bool,
-    bytes_max: usize,
+    max_bytes: usize,
 ) -> Result<Vec<Frame>, FrameError> {
     let plain = if is_compressed {
-        decompress(&body, bytes_max)?
+        decompress(&body, max_bytes)?
     } else {
         body
     };
-    if plain.len() > bytes_max {
-        return Err(FrameError::TooLong(bytes_max));
+    if plain.len() > max_bytes {
+        return Err(FrameError::TooLong(max_bytes));
     }
     let mut frames = Vec::new();
-    let mut at = 0;
-    let mut last = None;
-    while at < plain.len() {
+    let mut offset = 0;
+    let mut previous = None;
+    while offset < plain.len() {
         let index = frames.len();
-        if index == ENTRIES_MAX {
-            return Err(FrameError::TooMany);
+        if index == MAX_ENTRIES {
+            return Err(FrameError::TooManyEntries);
         }
-        let position = varint(&plain, &mut at, index)?;
-        if last.is_some_and(|last| position <= last) {
-            return Err(FrameError::Order(index, position));
+        let position = read_varint(&plain, &mut offset, index)?;
+        if previous.is_some_and(|previous| position <= previous) {
+            return Err(FrameError::OutOfOrder(index, position));
         }
-        last = Some(position);
-        let length = varint(&plain, &mut at, index)?;
+        previous = Some(position);
+        let length = read_varint(&plain, &mut offset, index)?;
         let end = usize::try_from(length)
             .ok()
-            .and_then(|length| at.checked_add(length))
+            .and_then(|length| offset.checked_add(length))
             .filter(|end| *end <= plain.len())
             .ok_or(FrameError::TooShort(index))?;
-        let entry = plain.slice(at..end);
-        at = end;
+        let entry = plain.slice(offset..end);
+        offset = end;
         frames.push(Frame { position, entry });
     }
     Ok(frames)
 }
 
-fn decompress(body: &[u8], bytes_max: usize) -> Result<Bytes, FrameError> {
-    let failed = |error: std::io::Error| FrameError::Compression(error.to_string());
-    let decoder = zstd::stream::read::Decoder::with_buffer(body).map_err(failed)?;
+fn decompress(body: &[u8], max_bytes: usize) -> Result<Bytes, FrameError> {
+    let to_error = |error: std::io::Error| FrameError::Compression(error.to_string());
+    let decoder = zstd::stream::read::Decoder::with_buffer(body).map_err(to_error)?;
     let mut plain = Vec::new();
     decoder
-        .take(bytes_max as u64 + 1)
+        .take(max_bytes as u64 + 1)
         .read_to_end(&mut plain)
-        .map_err(failed)?;
-    match plain.len() > bytes_max {
-        true => Err(FrameError::TooLong(bytes_max)),
+        .map_err(to_error)?;
+    match plain.len() > max_bytes {
+        true => Err(FrameError::TooLong(max_bytes)),
         false => Ok(plain.into()),
     }
 }
 
-fn varint(bytes: &[u8], at: &mut usize, index: usize) -> Result<u64, FrameError> {
-    let mut rest = &bytes[*at..];
-    let number = decode_varint(&mut rest).map_err(|_| match bytes.len() - *at {
+fn read_varint(bytes: &[u8], offset: &mut usize, index: usize) -> Result<u64, FrameError> {
+    let mut rest = &bytes[*offset..];
+    let number = decode_varint(&mut rest).map_err(|_| match bytes.len() - *offset {
         // Ten bytes hold any number, so with that many the only fault is an overflow.
         0..10 => FrameError::TooShort(index),
-        _ => FrameError::Number(index),
+        _ => FrameError::VarintOverflow(index),
     })?;
-    *at = bytes.len() - rest.len();
+    *offset = bytes.len() - rest.len();
     Ok(number)
 }
 
@@ -188,7 +190,7 @@ mod tests {
     use proptest::collection::vec;
     use proptest::prelude::*;
 
-    const MAX: usize = 1 << 20;
+    const MAX_BYTES: usize = 1 << 20;
 
     fn frames() -> impl Strategy<Value = Vec<Frame>> {
         let entry = (1..u64::MAX >> 12, vec(any::<u8>(), 0..600));
@@ -207,29 +209,29 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bodies_are_read_as_they_were_written(frames in frames()) {
+        fn body_round_trips(frames in frames()) {
             let body = encode(&frames).unwrap();
-            prop_assert_eq!(body.is_compressed, body_bytes(&frames) > COMPRESSED_FROM);
-            let read = decode(body.bytes.clone(), body.is_compressed, MAX);
-            prop_assert_eq!(read, Ok(frames));
+            prop_assert_eq!(body.is_compressed, body_bytes(&frames) > COMPRESSION_THRESHOLD);
+            let decoded = decode(body.bytes.clone(), body.is_compressed, MAX_BYTES);
+            prop_assert_eq!(decoded, Ok(frames));
         }
 
         #[test]
-        fn a_body_that_was_cut_is_told(frames in frames(), cut in any::<prop::sample::Index>()) {
+        fn truncated_body_fails_or_yields_prefix(frames in frames(), truncate_at in any::<prop::sample::Index>()) {
             prop_assume!(!frames.is_empty());
             let body = encode(&frames).unwrap();
-            let cut = cut.index(body.bytes.len());
+            let truncate_at = truncate_at.index(body.bytes.len());
             // A body that is truncated between two entries is valid; only `through` shows that entries are missing.
-            match decode(body.bytes.slice(..cut), body.is_compressed, MAX) {
-                Ok(read) => prop_assert!(read.len() < frames.len() && read[..] == frames[..read.len()]),
+            match decode(body.bytes.slice(..truncate_at), body.is_compressed, MAX_BYTES) {
+                Ok(decoded) => prop_assert!(decoded.len() < frames.len() && decoded[..] == frames[..decoded.len()]),
                 Err(FrameError::TooShort(_) | FrameError::Compression(_)) => {}
                 Err(other) => prop_assert!(false, "{}", other),
             }
         }
 
         #[test]
-        fn no_bytes_make_it_panic(bytes in vec(any::<u8>(), 0..300), compressed in any::<bool>()) {
-            let _told = decode(bytes.into(), compressed, 1000);
+        fn arbitrary_bytes_do_not_panic(bytes in vec(any::<u8>(), 0..300), compressed in any::<bool>()) {
+            let _result = decode(bytes.into(), compressed, 1000);
         }
     }
 
@@ -251,36 +253,39 @@ mod tests {
     }
 
     #[test]
-    fn a_small_body_that_becomes_large_is_refused() {
+    fn oversized_decompressed_body_is_rejected() {
         let zeros = Frame {
             position: 1,
             entry: vec![0; 10 << 20].into(),
         };
         let body = encode(&[zeros]).unwrap();
         assert!(body.bytes.len() < 10_000);
-        let refused = decode(body.bytes, true, MAX);
-        assert_eq!(refused, Err(FrameError::TooLong(MAX)));
+        let result = decode(body.bytes, true, MAX_BYTES);
+        assert_eq!(result, Err(FrameError::TooLong(MAX_BYTES)));
         let plain = decode(vec![0; 11].into(), false, 10);
         assert_eq!(plain, Err(FrameError::TooLong(10)));
     }
 
     #[test]
-    fn positions_rise_and_numbers_end() {
+    fn decode_rejects_bad_order_overflow_and_excess_entries() {
         let body = encode(&[frame(2, b"a"), frame(2, b"b")]).unwrap();
-        assert_eq!(decode(body.bytes, false, MAX), Err(FrameError::Order(1, 2)));
         assert_eq!(
-            decode(vec![0xff; 12].into(), false, MAX),
-            Err(FrameError::Number(0))
+            decode(body.bytes, false, MAX_BYTES),
+            Err(FrameError::OutOfOrder(1, 2))
         );
-        let many: Vec<_> = (1..=ENTRIES_MAX as u64 + 1)
+        assert_eq!(
+            decode(vec![0xff; 12].into(), false, MAX_BYTES),
+            Err(FrameError::VarintOverflow(0))
+        );
+        let frames: Vec<_> = (1..=MAX_ENTRIES as u64 + 1)
             .map(|n| frame(n, b""))
             .collect();
-        let body = encode(&many).unwrap();
-        let told = decode(body.bytes, body.is_compressed, MAX);
-        assert_eq!(told, Err(FrameError::TooMany));
+        let body = encode(&frames).unwrap();
+        let result = decode(body.bytes, body.is_compressed, MAX_BYTES);
+        assert_eq!(result, Err(FrameError::TooManyEntries));
         let last = encode(&[frame(u64::MAX, b"x")]).unwrap();
         assert_eq!(
-            decode(last.bytes, false, MAX),
+            decode(last.bytes, false, MAX_BYTES),
             Ok(vec![frame(u64::MAX, b"x")])
         );
     }

@@ -6,9 +6,9 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 /// The highest id of a node, since versions have 10 bits for it.
-pub const NODE_ID_MAX: u32 = 1023;
+pub const MAX_NODE_ID: u32 = 1023;
 
-/// Set by the operator, and part of every version; 1 to [`NODE_ID_MAX`], 0 for unknown.
+/// Set by the operator, and part of every version; 1 to [`MAX_NODE_ID`], 0 for unknown.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
 )]
@@ -22,10 +22,10 @@ impl fmt::Display for NodeId {
 
 /// The error for a text that is not a valid id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is not a valid id: expected {wanted} hexadecimal digits")]
-pub struct NoIdentity {
+#[error("{text:?} is not a valid id: expected {expected_digits} hexadecimal digits")]
+pub struct ParseIdError {
     text: String,
-    wanted: usize,
+    expected_digits: usize,
 }
 
 macro_rules! random_id {
@@ -49,12 +49,12 @@ macro_rules! random_id {
         }
 
         impl FromStr for $name {
-            type Err = NoIdentity;
+            type Err = ParseIdError;
 
-            fn from_str(text: &str) -> Result<Self, NoIdentity> {
+            fn from_str(text: &str) -> Result<Self, ParseIdError> {
                 match u64::from_str_radix(text, 16) {
                     Ok(id) if text.len() == 16 && !text.starts_with('+') => Ok(Self(id)),
-                    _ => Err(NoIdentity { text: text.to_string(), wanted: 16 }),
+                    _ => Err(ParseIdError { text: text.to_string(), expected_digits: 16 }),
                 }
             }
         }
@@ -99,14 +99,14 @@ impl fmt::Debug for ClusterId {
 }
 
 impl FromStr for ClusterId {
-    type Err = NoIdentity;
+    type Err = ParseIdError;
 
-    fn from_str(text: &str) -> Result<Self, NoIdentity> {
+    fn from_str(text: &str) -> Result<Self, ParseIdError> {
         match u128::from_str_radix(text, 16) {
             Ok(id) if text.len() == 32 && !text.starts_with('+') => Ok(Self(id.to_be_bytes())),
-            _ => Err(NoIdentity {
+            _ => Err(ParseIdError {
                 text: text.to_string(),
-                wanted: 32,
+                expected_digits: 32,
             }),
         }
     }
@@ -114,14 +114,14 @@ impl FromStr for ClusterId {
 
 /// A position in a WAL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
-pub struct Position {
-    pub log: LogId,
+pub struct WalPosition {
+    pub wal_id: LogId,
     pub number: u64,
 }
 
-impl fmt::Display for Position {
+impl fmt::Display for WalPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.log, self.number)
+        write!(f, "{}/{}", self.wal_id, self.number)
     }
 }
 
@@ -130,10 +130,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn identities_are_read_as_they_are_shown() {
-        let log = LogId(0xab);
-        assert_eq!(log.to_string(), "00000000000000ab");
-        assert_eq!(log.to_string().parse(), Ok(log));
+    fn ids_round_trip_through_text() {
+        let wal_id = LogId(0xab);
+        assert_eq!(wal_id.to_string(), "00000000000000ab");
+        assert_eq!(wal_id.to_string().parse(), Ok(wal_id));
         assert!("ab".parse::<LogId>().is_err());
         assert!("+0000000000000ab".parse::<LogId>().is_err());
         let mut bytes = [0; 16];

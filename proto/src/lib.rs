@@ -10,10 +10,10 @@ pub mod ids;
 pub mod limits;
 
 pub use error::{ClusterError, ErrorCode};
-pub use ids::{ClusterId, DbId, LogId, NodeId, Position, RaftId};
+pub use ids::{ClusterId, DbId, LogId, NodeId, RaftId, WalPosition};
 
 /// The lowest and highest version of the protocol between replicators that this build supports.
-pub const PROTOCOL: (u32, u32) = (1, 1);
+pub const PROTOCOL_VERSIONS: (u32, u32) = (1, 1);
 
 /// The package `hyperbytedb.v1`, generated from the files in `proto/`.
 #[allow(clippy::all, clippy::too_many_lines)]

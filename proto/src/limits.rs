@@ -6,47 +6,47 @@ use crate::v1;
 use prost::Message;
 
 /// The maximum size of a gRPC message: an entry from a body of 25 MiB exceeds tonic's default of 4 MiB.
-pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
+pub const MAX_MESSAGE_BYTES: usize = 64 << 20;
 /// The maximum size of the data in one chunk of a stream.
-pub const CHUNK_BYTES_MAX: usize = 1 << 20;
+pub const MAX_CHUNK_BYTES: usize = 1 << 20;
 /// The maximum size of an entry in Raft's log.
-pub const CHANGE_BYTES_MAX: usize = 32 << 20;
+pub const MAX_CHANGE_BYTES: usize = 32 << 20;
 /// The maximum number of unprocessed bytes of a Follow.
 pub const FOLLOW_WINDOW_BYTES: u64 = 8 << 20;
 /// The maximum number of entries in an Apply.
-pub const APPLY_ENTRIES_MAX: usize = 1024;
+pub const MAX_APPLY_ENTRIES: usize = 1024;
 /// The maximum number of watermarks, and of gaps, in one message.
-pub const WATERMARKS_MAX: usize = 4096;
+pub const MAX_WATERMARKS: usize = 4096;
 /// The maximum number of continuous queries' last runs in one message.
-pub const LAST_RUNS_MAX: usize = 10_000;
+pub const MAX_LAST_RUNS: usize = 10_000;
 /// The maximum length of the error of a continuous query's run.
-pub const RUN_ERROR_BYTES_MAX: usize = 1024;
+pub const MAX_RUN_ERROR_BYTES: usize = 1024;
 /// The maximum number of measurements in one request for digests.
-pub const SCOPES_MAX: usize = 4096;
+pub const MAX_SCOPES: usize = 4096;
 /// The maximum number of hours that a digest may leave out.
-pub const HOURS_MAX: usize = 128;
+pub const MAX_EXCLUDED_HOURS: usize = 128;
 /// The maximum number of series in one message of anti-entropy.
-pub const SERIES_MAX: usize = 65_536;
+pub const MAX_SERIES: usize = 65_536;
 /// The maximum number of members and peers in one message.
-pub const MEMBERS_MAX: usize = crate::config::MEMBERS_MAX;
+pub const MAX_MEMBERS: usize = crate::config::MAX_MEMBERS;
 /// The maximum number of destinations of a subscription.
-pub const DESTINATIONS_MAX: usize = 256;
+pub const MAX_DESTINATIONS: usize = 256;
 
 /// The maximum number of fields that one statement drops.
-pub const FIELDS_MAX: usize = 1024;
+pub const MAX_FIELDS: usize = 1024;
 
 /// Messages with limits.
-pub trait Check {
+pub trait CheckLimits {
     /// # Errors
     /// [`ErrorCode::Malformed`], with the name of the part that is too long.
     fn check(&self) -> Result<(), ClusterError>;
 }
 
-fn at_most(what: &str, count: usize, max: usize) -> Result<(), ClusterError> {
+fn check_limit(label: &str, count: usize, max: usize) -> Result<(), ClusterError> {
     match count <= max {
         true => Ok(()),
         false => Err(malformed(format!(
-            "{what}: {count} exceeds the limit of {max}"
+            "{label}: {count} exceeds the limit of {max}"
         ))),
     }
 }
@@ -55,54 +55,58 @@ fn malformed(message: String) -> ClusterError {
     ClusterError::new(ErrorCode::Malformed, message)
 }
 
-fn id_or_nothing(what: &str, bytes: &[u8]) -> Result<(), ClusterError> {
+fn check_optional_id(label: &str, bytes: &[u8]) -> Result<(), ClusterError> {
     match bytes.len() {
         0 | 16 => Ok(()),
-        other => Err(malformed(format!("{what}: expected 16 bytes, got {other}"))),
+        other => Err(malformed(format!(
+            "{label}: expected 16 bytes, got {other}"
+        ))),
     }
 }
 
-impl Check for v1::StateResponse {
+impl CheckLimits for v1::StateResponse {
     fn check(&self) -> Result<(), ClusterError> {
-        id_or_nothing("cluster_id", &self.cluster_id)?;
-        at_most("watermarks", self.watermarks.len(), WATERMARKS_MAX)?;
-        at_most("gaps", self.gaps.len(), WATERMARKS_MAX)?;
-        at_most("last runs", self.last_runs.len(), LAST_RUNS_MAX)
+        check_optional_id("cluster_id", &self.cluster_id)?;
+        check_limit("watermarks", self.watermarks.len(), MAX_WATERMARKS)?;
+        check_limit("gaps", self.gaps.len(), MAX_WATERMARKS)?;
+        check_limit("last runs", self.last_runs.len(), MAX_LAST_RUNS)
     }
 }
 
-impl Check for v1::ProgressUpdate {
+impl CheckLimits for v1::ProgressUpdate {
     fn check(&self) -> Result<(), ClusterError> {
-        at_most("peers", self.peers.len(), MEMBERS_MAX)?;
-        at_most("last runs", self.last_runs.len(), LAST_RUNS_MAX)
+        check_limit("peers", self.peers.len(), MAX_MEMBERS)?;
+        check_limit("last runs", self.last_runs.len(), MAX_LAST_RUNS)
     }
 }
 
-impl Check for v1::ApplyRequest {
+impl CheckLimits for v1::ApplyRequest {
     fn check(&self) -> Result<(), ClusterError> {
-        at_most("entries", self.entries.len(), APPLY_ENTRIES_MAX)?;
+        check_limit("entries", self.entries.len(), MAX_APPLY_ENTRIES)?;
         for entry in &self.entries {
             if entry.at.is_none() || entry.payload.is_none() {
                 return Err(malformed("an entry without position or payload".into()));
             }
-            id_or_nothing("request_id", &entry.request_id)?;
+            check_optional_id("request_id", &entry.request_id)?;
         }
         // Changes were checked before they were committed. Rejecting one now would block all later ones for ever.
         Ok(())
     }
 }
 
-impl Check for v1::Change {
+impl CheckLimits for v1::Change {
     fn check(&self) -> Result<(), ClusterError> {
         use v1::change::Kind;
         match &self.kind {
-            Some(Kind::CreateSubscription(created)) => {
-                at_most("destinations", created.destinations.len(), DESTINATIONS_MAX)
-            }
-            Some(Kind::DropFields(drop)) => at_most("fields", drop.fields.len(), FIELDS_MAX),
+            Some(Kind::CreateSubscription(subscription)) => check_limit(
+                "destinations",
+                subscription.destinations.len(),
+                MAX_DESTINATIONS,
+            ),
+            Some(Kind::DropFields(drop)) => check_limit("fields", drop.fields.len(), MAX_FIELDS),
             Some(Kind::SetMembers(set)) => {
-                at_most("members to add", set.add.len(), MEMBERS_MAX)?;
-                at_most("members to remove", set.remove.len(), MEMBERS_MAX)
+                check_limit("members to add", set.add.len(), MAX_MEMBERS)?;
+                check_limit("members to remove", set.remove.len(), MAX_MEMBERS)
             }
             Some(Kind::SetClusterId(set)) if set.cluster_id.len() != 16 => {
                 Err(malformed("cluster_id: expected 16 bytes".into()))
@@ -116,14 +120,14 @@ impl Check for v1::Change {
     }
 }
 
-impl Check for v1::ProposeRequest {
+impl CheckLimits for v1::ProposeRequest {
     fn check(&self) -> Result<(), ClusterError> {
         if self.request_id.len() != 16 {
             return Err(malformed("request_id: expected 16 bytes".into()));
         }
         match &self.change {
-            Some(change) if change.encoded_len() > CHANGE_BYTES_MAX => Err(malformed(format!(
-                "the change has {} bytes, but nodes accept at most {CHANGE_BYTES_MAX}: split it into smaller changes",
+            Some(change) if change.encoded_len() > MAX_CHANGE_BYTES => Err(malformed(format!(
+                "the change has {} bytes, but nodes accept at most {MAX_CHANGE_BYTES}: split it into smaller changes",
                 change.encoded_len()
             ))),
             Some(change) => change.check(),
@@ -132,24 +136,24 @@ impl Check for v1::ProposeRequest {
     }
 }
 
-impl Check for v1::Introduction {
+impl CheckLimits for v1::Introduction {
     fn check(&self) -> Result<(), ClusterError> {
         let sender = self
             .sender
             .as_ref()
             .ok_or_else(|| malformed("heartbeat has no sender".into()))?;
         sender.check()?;
-        at_most("peers", self.peers.len(), MEMBERS_MAX)?;
-        at_most("peers behind", self.behind.len(), MEMBERS_MAX)?;
-        at_most("watermarks", self.watermarks.len(), WATERMARKS_MAX)?;
-        at_most("last runs", self.last_runs.len(), LAST_RUNS_MAX)
+        check_limit("peers", self.peers.len(), MAX_MEMBERS)?;
+        check_limit("peers behind", self.behind.len(), MAX_MEMBERS)?;
+        check_limit("watermarks", self.watermarks.len(), MAX_WATERMARKS)?;
+        check_limit("last runs", self.last_runs.len(), MAX_LAST_RUNS)
     }
 }
 
-impl Check for v1::Sender {
+impl CheckLimits for v1::Sender {
     fn check(&self) -> Result<(), ClusterError> {
-        id_or_nothing("cluster_id", &self.cluster_id)?;
-        match (1..=crate::ids::NODE_ID_MAX).contains(&self.node_id) {
+        check_optional_id("cluster_id", &self.cluster_id)?;
+        match (1..=crate::ids::MAX_NODE_ID).contains(&self.node_id) {
             true => Ok(()),
             false => Err(malformed(format!(
                 "node_id: {} is out of range",
@@ -159,35 +163,37 @@ impl Check for v1::Sender {
     }
 }
 
-impl Check for v1::DigestsRequest {
+impl CheckLimits for v1::DigestsRequest {
     fn check(&self) -> Result<(), ClusterError> {
-        at_most("scopes", self.scopes.len(), SCOPES_MAX)?;
+        check_limit("scopes", self.scopes.len(), MAX_SCOPES)?;
         let mut scopes = self.scopes.iter();
-        scopes.try_for_each(|scope| at_most("hours", scope.without_hours.len(), HOURS_MAX))
+        scopes.try_for_each(|scope| {
+            check_limit("hours", scope.without_hours.len(), MAX_EXCLUDED_HOURS)
+        })
     }
 }
 
-impl Check for v1::RowsRequest {
+impl CheckLimits for v1::RowsRequest {
     fn check(&self) -> Result<(), ClusterError> {
-        at_most("series", self.series.len(), SERIES_MAX)
+        check_limit("series", self.series.len(), MAX_SERIES)
     }
 }
 
-impl Check for v1::CloseGapsRequest {
+impl CheckLimits for v1::CloseGapsRequest {
     fn check(&self) -> Result<(), ClusterError> {
-        at_most("watermarks", self.through.len(), WATERMARKS_MAX)
+        check_limit("watermarks", self.through.len(), MAX_WATERMARKS)
     }
 }
 
-impl Check for v1::SnapshotChunk {
+impl CheckLimits for v1::SnapshotChunk {
     fn check(&self) -> Result<(), ClusterError> {
-        at_most("chunk size", self.data.len(), CHUNK_BYTES_MAX)
+        check_limit("chunk size", self.data.len(), MAX_CHUNK_BYTES)
     }
 }
 
-impl Check for v1::RaftSnapshotChunk {
+impl CheckLimits for v1::RaftSnapshotChunk {
     fn check(&self) -> Result<(), ClusterError> {
-        at_most("chunk size", self.data.len(), CHUNK_BYTES_MAX)
+        check_limit("chunk size", self.data.len(), MAX_CHUNK_BYTES)
     }
 }
 
@@ -200,48 +206,48 @@ mod tests {
     proptest! {
         /// Any bytes either decode to a message that can be checked, or return an error.
         #[test]
-        fn no_bytes_make_messages_panic(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
-            fn take<M: Message + Default + Check>(bytes: &[u8]) {
+        fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
+            fn decode_and_check<M: Message + Default + CheckLimits>(bytes: &[u8]) {
                 if let Ok(message) = M::decode(bytes) {
-                    let _told = message.check();
+                    let _result = message.check();
                 }
             }
-            take::<v1::StateResponse>(&bytes);
-            take::<v1::ProgressUpdate>(&bytes);
-            take::<v1::ApplyRequest>(&bytes);
-            take::<v1::Change>(&bytes);
-            take::<v1::ProposeRequest>(&bytes);
-            take::<v1::Introduction>(&bytes);
-            take::<v1::DigestsRequest>(&bytes);
-            take::<v1::RowsRequest>(&bytes);
-            take::<v1::CloseGapsRequest>(&bytes);
-            take::<v1::SnapshotChunk>(&bytes);
-            take::<v1::RaftSnapshotChunk>(&bytes);
+            decode_and_check::<v1::StateResponse>(&bytes);
+            decode_and_check::<v1::ProgressUpdate>(&bytes);
+            decode_and_check::<v1::ApplyRequest>(&bytes);
+            decode_and_check::<v1::Change>(&bytes);
+            decode_and_check::<v1::ProposeRequest>(&bytes);
+            decode_and_check::<v1::Introduction>(&bytes);
+            decode_and_check::<v1::DigestsRequest>(&bytes);
+            decode_and_check::<v1::RowsRequest>(&bytes);
+            decode_and_check::<v1::CloseGapsRequest>(&bytes);
+            decode_and_check::<v1::SnapshotChunk>(&bytes);
+            decode_and_check::<v1::RaftSnapshotChunk>(&bytes);
         }
     }
 
     #[test]
-    fn what_is_too_long_is_named() {
-        let many = v1::ProgressUpdate {
-            peers: vec![v1::PeerProgress::default(); MEMBERS_MAX + 1],
+    fn limit_errors_name_field_and_apply_accepts_unknown_change() {
+        let update = v1::ProgressUpdate {
+            peers: vec![v1::PeerProgress::default(); MAX_MEMBERS + 1],
             ..Default::default()
         };
-        let told = many.check().unwrap_err();
-        assert_eq!(told.code, ErrorCode::Malformed);
-        assert!(told.message.contains("peers: 65"), "{told}");
+        let error = update.check().unwrap_err();
+        assert_eq!(error.code, ErrorCode::Malformed);
+        assert!(error.message.contains("peers: 65"), "{error}");
         let unknown = v1::Change::default();
         assert_eq!(
             unknown.check().unwrap_err().code,
             ErrorCode::UnknownChange,
             "nobody may propose it"
         );
-        let decided = v1::LogEntry {
+        let committed = v1::LogEntry {
             at: Some(v1::RaftPosition::default()),
             payload: Some(v1::log_entry::Payload::Change(unknown)),
             ..Default::default()
         };
         let request = v1::ApplyRequest {
-            entries: vec![decided],
+            entries: vec![committed],
         };
         assert_eq!(request.check(), Ok(()));
     }

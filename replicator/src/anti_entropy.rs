@@ -36,10 +36,10 @@
 //! Raft.
 
 pub mod compare;
-pub mod data;
-pub mod filling;
-pub mod lost;
+pub mod initial_sync;
+pub mod lost_gaps;
 pub mod plan;
 pub mod purge;
+pub mod replica;
 pub mod session;
 pub mod task;

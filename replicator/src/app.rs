@@ -11,29 +11,29 @@ use proto::config::{REPLICATOR_SOCKET, Scheme, parse_peers};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::boxed::Boxed;
+use crate::boxed::BoxFuture;
+use crate::clock::NodeClock;
 use crate::cluster::{form, members};
 use crate::config::Config;
-use crate::database::Database;
+use crate::database::LocalDatabase;
 use crate::hints::HintStore;
-use crate::node::sessions::Sessions;
-use crate::node::settling::Settling;
-use crate::node::{Alarms, Node, Observed, RaftState, Sending};
-use crate::peer::directory::Directory;
+use crate::node::replicated_version::ReplicatedVersion;
+use crate::node::sessions::SessionStats;
+use crate::node::{Alarms, DatabaseStatus, Node, RaftState, ReplicationState};
+use crate::peer::directory::PeerDirectory;
 use crate::peer::tls::{self, SharedTls};
 use crate::raft::disk::RaftDisk;
 use crate::raft::log_store::LogStore;
 use crate::random::Random;
 use crate::sockets::{Listener, Sockets};
-use crate::wall::Wall;
-use crate::{anti_entropy, cluster, database_monitor, fanout, hello, server};
+use crate::{anti_entropy, cluster, database_monitor, heartbeat, outbound, server};
 
 /// The disks, clocks, sockets and random numbers of a replicator. Simulations replace them.
 pub struct Environment {
     pub hints: Arc<dyn HintStore>,
     pub raft: Arc<dyn RaftDisk>,
     pub random: Arc<dyn Random>,
-    pub wall: Arc<dyn Wall>,
+    pub clock: Arc<dyn NodeClock>,
     pub sockets: Arc<dyn Sockets>,
 }
 
@@ -65,7 +65,7 @@ impl Environment {
     /// # Errors
     /// When a directory cannot be used, or is in use by another replicator.
     pub fn open(config: &Config) -> Result<Self, AppError> {
-        let hints = crate::hints::RocksHints::open(Path::new(&config.cluster.hints_dir()))
+        let hints = crate::hints::RocksHintStore::open(Path::new(&config.cluster.hints_dir()))
             .map_err(|error| AppError::Disk(error.to_string()))?;
         let directory = PathBuf::from(config.cluster.raft_dir());
         let raft = crate::raft::disk::RocksDisk::open(&directory);
@@ -79,8 +79,8 @@ impl Environment {
             hints: Arc::new(hints),
             raft: Arc::new(raft),
             random: Arc::new(crate::random::SystemRandom::default()),
-            wall: Arc::new(crate::wall::SystemWall),
-            sockets: Arc::new(crate::sockets::Tcp),
+            clock: Arc::new(crate::clock::SystemClock),
+            sockets: Arc::new(crate::sockets::TcpSockets),
         })
     }
 }
@@ -90,34 +90,34 @@ impl App {
     ///
     /// # Errors
     /// When an address or a file cannot be used.
-    pub fn start(config: Config, environment: Environment) -> Boxed<Result<Self, AppError>> {
-        Box::pin(Self::begin(config, environment))
+    pub fn start(config: Config, environment: Environment) -> BoxFuture<Result<Self, AppError>> {
+        Box::pin(Self::start_tasks(config, environment))
     }
 
-    async fn begin(config: Config, environment: Environment) -> Result<Self, AppError> {
+    async fn start_tasks(config: Config, environment: Environment) -> Result<Self, AppError> {
         let tls = tls::load(&config)?;
         let address = config.cluster.replicator_address();
         let sockets = environment.sockets;
         let listener = listen(sockets.as_ref(), &address).await?;
-        let (local, socket) = listen_local(sockets.as_ref(), &config).await?;
-        let node = node(
+        let (local_listener, socket) = listen_local(sockets.as_ref(), &config).await?;
+        let node = build_node(
             config,
             (sockets, tls),
-            (environment.random, environment.wall),
+            (environment.random, environment.clock),
         );
         let mut tasks = JoinSet::new();
         tasks.spawn(server::serve_peers(node.clone(), listener));
         tasks.spawn(server::serve_database(
             node.clone(),
-            local,
+            local_listener,
             socket.is_none(),
         ));
         tasks.spawn(database_monitor::watch(node.clone()));
-        tasks.spawn(hello::run(node.clone()));
+        tasks.spawn(heartbeat::run(node.clone()));
         tasks.spawn(members::task::run(node.clone()));
         tasks.spawn(anti_entropy::task::run(node.clone()));
-        tasks.spawn(order(node.clone(), environment.raft));
-        tasks.spawn(fanout::logs::run(node.clone(), environment.hints));
+        tasks.spawn(run_raft(node.clone(), environment.raft));
+        tasks.spawn(outbound::wals::run(node.clone(), environment.hints));
         tracing::info!("listening on {address}");
         Ok(Self {
             node,
@@ -127,7 +127,7 @@ impl App {
     }
 
     /// Waits for an error from which the process cannot recover, and returns it.
-    pub async fn fatal(&self) -> String {
+    pub async fn wait_for_fatal_error(&self) -> String {
         let mut fatal = self.node.alarms.fatal.subscribe();
         loop {
             if let Some(reason) = fatal.borrow_and_update().clone() {
@@ -141,7 +141,7 @@ impl App {
 
     /// Waits until this node's database is no longer the one from the start, for instance because its disk was
     /// replaced. Raft would then continue with changes that build on missing ones.
-    pub async fn outdated(&self) {
+    pub async fn wait_until_outdated(&self) {
         let mut outdated = self.node.alarms.is_outdated.subscribe();
         if outdated.wait_for(|is_outdated| *is_outdated).await.is_err() {
             std::future::pending::<()>().await;
@@ -149,14 +149,14 @@ impl App {
     }
 
     /// Hands over leadership and stops.
-    pub fn stop(self) -> Boxed<()> {
-        Box::pin(self.end())
+    pub fn stop(self) -> BoxFuture<()> {
+        Box::pin(self.shut_down())
     }
 
-    async fn end(mut self) {
+    async fn shut_down(mut self) {
         if self.node.raft.view.borrow().is_leader {
-            let handing = members::task::hand_over(&self.node);
-            if tokio::time::timeout(Duration::from_secs(3), handing)
+            let handover = members::task::hand_over(&self.node);
+            if tokio::time::timeout(Duration::from_secs(3), handover)
                 .await
                 .is_err()
             {
@@ -171,7 +171,7 @@ impl App {
 
 impl App {
     /// Stops at once, without handing over leadership.
-    pub fn kill(mut self) -> Boxed<()> {
+    pub fn kill(mut self) -> BoxFuture<()> {
         Box::pin(async move {
             self.tasks.shutdown().await;
             cluster::stop(&self.node).await;
@@ -181,7 +181,7 @@ impl App {
 
     /// Releases the disks. The parts of a node refer to each other, so dropping the node is not enough.
     fn release(&self) {
-        *self.node.sending.feed.write() = None;
+        *self.node.replication.queue.write() = None;
     }
 }
 
@@ -201,18 +201,21 @@ impl Drop for App {
 ///
 /// # Errors
 /// When the database does not respond, or a directory cannot be written.
-pub fn force_new_cluster(config: Config, environment: Environment) -> Boxed<Result<(), AppError>> {
-    Box::pin(found_alone(config, environment))
+pub fn force_new_cluster(
+    config: Config,
+    environment: Environment,
+) -> BoxFuture<Result<(), AppError>> {
+    Box::pin(bootstrap_standalone(config, environment))
 }
 
-async fn found_alone(config: Config, environment: Environment) -> Result<(), AppError> {
+async fn bootstrap_standalone(config: Config, environment: Environment) -> Result<(), AppError> {
     let tls = tls::load(&config)?;
     let directory = PathBuf::from(config.cluster.raft_dir());
-    let chance_and_time = (environment.random, environment.wall);
-    let node = node(config, (environment.sockets, tls), chance_and_time);
-    let log = LogStore::new(environment.raft, node.alarms.fatal.clone());
-    let founded = form::alone::found(&node, &directory, &log).await;
-    founded.map_err(AppError::Disk)?;
+    let random_and_clock = (environment.random, environment.clock);
+    let node = build_node(config, (environment.sockets, tls), random_and_clock);
+    let raft_log = LogStore::new(environment.raft, node.alarms.fatal.clone());
+    let result = form::standalone::bootstrap(&node, &directory, &raft_log).await;
+    result.map_err(AppError::Disk)?;
     tracing::warn!(
         "node {} is now the only member of a new cluster: start its replicator, and the other nodes with empty \
          directories",
@@ -239,7 +242,7 @@ async fn listen_local(
     if !address.is_empty() {
         return Ok((listen(sockets, address).await?, None));
     }
-    let path = PathBuf::from(config.cluster.socket(REPLICATOR_SOCKET));
+    let path = PathBuf::from(config.cluster.socket_path(REPLICATOR_SOCKET));
     let listener = server::bind_unix(&path).map_err(|error| AppError::Listen {
         address: path.display().to_string(),
         error,
@@ -247,47 +250,47 @@ async fn listen_local(
     Ok((Box::new(listener), Some(path)))
 }
 
-fn node(
+fn build_node(
     config: Config,
     (sockets, tls): (Arc<dyn Sockets>, SharedTls),
-    (random, wall): (Arc<dyn Random>, Arc<dyn Wall>),
+    (random, clock): (Arc<dyn Random>, Arc<dyn NodeClock>),
 ) -> Arc<Node> {
     let scheme = match config.server.tls_enabled {
         true => Scheme::Https,
         false => Scheme::Http,
     };
     let peers = parse_peers(&config.cluster.peers, config.server.tls_enabled);
-    let directory = Directory::new(
+    let directory = PeerDirectory::new(
         &config.cluster.cluster_addr,
         peers.unwrap_or_default(),
         (sockets.clone(), tls),
         scheme,
         &config.cluster.secret,
-        wall.clone(),
+        clock.clone(),
     );
     Arc::new(Node {
-        seeds: Node::seeds_of(&config),
-        database: Database::new(&config.cluster, &sockets),
+        seeds: Node::configured_seeds(&config),
+        database: LocalDatabase::new(&config.cluster, &sockets),
         directory: Arc::new(directory),
         random,
-        wall,
-        observed: Observed::default(),
+        clock,
+        database_status: DatabaseStatus::default(),
         raft: RaftState::default(),
-        sending: Sending::default(),
+        replication: ReplicationState::default(),
         alarms: Alarms::default(),
-        sessions: Sessions::default(),
-        settling: Settling::default(),
+        sessions: SessionStats::default(),
+        replicated_version: ReplicatedVersion::default(),
         last_runs: watch::Sender::default(),
         is_draining: AtomicBool::new(false),
-        removed: parking_lot::Mutex::default(),
+        removal_message: parking_lot::Mutex::default(),
         config,
     })
 }
 
-async fn order(node: Arc<Node>, disk: Arc<dyn RaftDisk>) {
+async fn run_raft(node: Arc<Node>, disk: Arc<dyn RaftDisk>) {
     let directory = PathBuf::from(node.config.cluster.raft_dir());
-    let log = LogStore::new(disk, node.alarms.fatal.clone());
-    if let Err(error) = form::task::run(node.clone(), directory, log).await {
+    let raft_log = LogStore::new(disk, node.alarms.fatal.clone());
+    if let Err(error) = form::task::run(node.clone(), directory, raft_log).await {
         node.alarms.fatal.send_replace(Some(error));
     }
 }

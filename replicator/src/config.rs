@@ -4,7 +4,7 @@ use std::path::Path;
 
 use figment::Figment;
 use figment::providers::{Env, Format, Serialized};
-use proto::config::{Cluster, HintedHandoff, Surroundings, Toml};
+use proto::config::{Cluster, HintedHandoff, SecuritySettings, Toml};
 use serde::{Deserialize, Serialize};
 
 /// All errors in a configuration, each with its key.
@@ -20,16 +20,16 @@ const ENV_PREFIX: &str = "HYPERBYTEDB__";
 pub struct Config {
     pub cluster: Cluster,
     pub hinted_handoff: HintedHandoff,
-    pub server: Server,
-    pub auth: Auth,
-    pub metrics: Metrics,
-    pub logging: Logging,
+    pub server: ServerConfig,
+    pub auth: AuthConfig,
+    pub metrics: MetricsConfig,
+    pub logging: LoggingConfig,
 }
 
 /// The TLS settings of `[server]`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Server {
+pub struct ServerConfig {
     pub tls_enabled: bool,
     pub tls_cert_path: String,
     pub tls_key_path: String,
@@ -39,26 +39,26 @@ pub struct Server {
 /// `[auth]`
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Auth {
+pub struct AuthConfig {
     pub enabled: bool,
 }
 
 /// `[metrics]`
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Metrics {
+pub struct MetricsConfig {
     pub require_auth: bool,
 }
 
 /// `[logging]`
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Logging {
+pub struct LoggingConfig {
     pub level: String,
     pub format: String,
 }
 
-impl Default for Logging {
+impl Default for LoggingConfig {
     fn default() -> Self {
         Self {
             level: "info".into(),
@@ -84,24 +84,24 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
     let config: Config = figment.extract().map_err(|errors| {
         ConfigError(errors.into_iter().map(|error| error.to_string()).collect())
     })?;
-    let mut mistakes = config.cluster.mistakes(config.surroundings());
-    mistakes.extend(config.hinted_handoff.mistakes());
+    let mut errors = config.cluster.validate(config.cluster_context());
+    errors.extend(config.hinted_handoff.validate());
     if !config.cluster.enabled {
-        mistakes.push(
+        errors.push(
             "cluster.enabled: is false; a standalone node does not need a replicator".to_string(),
         );
     }
-    match mistakes.is_empty() {
+    match errors.is_empty() {
         true => Ok(config),
-        false => Err(ConfigError(mistakes)),
+        false => Err(ConfigError(errors)),
     }
 }
 
 impl Config {
     /// Settings of other sections that the checks of `[cluster]` depend on.
     #[must_use]
-    pub fn surroundings(&self) -> Surroundings {
-        Surroundings {
+    pub fn cluster_context(&self) -> SecuritySettings {
+        SecuritySettings {
             auth_enabled: self.auth.enabled,
             tls_enabled: self.server.tls_enabled,
             has_client_ca: !self.server.tls_client_ca_path.is_empty(),
@@ -115,8 +115,8 @@ impl Config {
 pub fn log_filter(level: &str) -> String {
     match level.trim() {
         "off" => level.to_string(),
-        given if given.contains("openraft") => level.to_string(),
-        given => format!("{given},openraft=error,openraft::replication=off"),
+        filter if filter.contains("openraft") => level.to_string(),
+        filter => format!("{filter},openraft=error,openraft::replication=off"),
     }
 }
 
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sections_of_the_database_are_none_of_the_replicators_business() {
+    fn load_ignores_database_sections() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("node.toml");
         let text = "[storage]\ndata_dir = 'x'\n[server]\nport = 1\ntls_enabled = true\n\
@@ -133,7 +133,7 @@ mod tests {
         std::fs::write(&path, text).unwrap();
         let config = load(Some(&path)).unwrap();
         assert_eq!(config.cluster.node_id, 2);
-        assert!(config.surroundings().tls_enabled);
+        assert!(config.cluster_context().tls_enabled);
         std::fs::write(&path, "[cluster]\nnode_id = 0\n").unwrap();
         assert!(
             load(Some(&path))
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn the_raft_library_is_heard_when_it_is_asked_for() {
+    fn log_filter_quiets_openraft_unless_named() {
         let quiet = "info,openraft=error,openraft::replication=off";
         assert_eq!(log_filter("info"), quiet);
         assert_eq!(log_filter("info,openraft=debug"), "info,openraft=debug");

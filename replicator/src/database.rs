@@ -8,7 +8,7 @@ use bytes::Bytes;
 use hyper_util::rt::TokioIo;
 use proto::config::{Cluster, DATABASE_SOCKET};
 use proto::frame::header;
-use proto::limits::{CHUNK_BYTES_MAX, Check, MESSAGE_BYTES_MAX};
+use proto::limits::{CheckLimits, MAX_CHUNK_BYTES, MAX_MESSAGE_BYTES};
 use proto::v1::database_client::DatabaseClient;
 use proto::v1::{
     ApplyRequest, ApplyResult, CloseGapsRequest, DigestsRequest, DigestsResponse, FollowItem,
@@ -34,45 +34,45 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(600);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Largest accepted schema snapshot, in bytes.
-const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
+const MAX_SNAPSHOT_BYTES: usize = 1 << 30;
 
 /// The listening address of the database.
 #[derive(Debug, Clone)]
-enum Address {
+enum DatabaseAddress {
     Unix(PathBuf),
     Tcp(String),
 }
 
 /// The gRPC calls to the database. The client connects on demand, and reconnects after a failure.
 #[derive(Clone)]
-pub struct Database {
-    address: Address,
-    calls: DatabaseClient<Channel>,
+pub struct LocalDatabase {
+    address: DatabaseAddress,
+    client: DatabaseClient<Channel>,
     /// A separate connection, because an unread stream would stall other calls.
-    follow: DatabaseClient<Channel>,
+    stream_client: DatabaseClient<Channel>,
     secret: Option<MetadataValue<tonic::metadata::Ascii>>,
 }
 
-impl Database {
+impl LocalDatabase {
     /// Creates a client for the database that the configuration names.
     #[must_use]
     pub fn new(cluster: &Cluster, sockets: &Arc<dyn Sockets>) -> Self {
         let address = match cluster.database_grpc_addr.as_str() {
-            "" => Address::Unix(cluster.socket(DATABASE_SOCKET).into()),
-            address => Address::Tcp(address.to_string()),
+            "" => DatabaseAddress::Unix(cluster.socket_path(DATABASE_SOCKET).into()),
+            address => DatabaseAddress::Tcp(address.to_string()),
         };
         let client = |channel| {
             DatabaseClient::new(channel)
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(MESSAGE_BYTES_MAX)
+                .max_decoding_message_size(MAX_MESSAGE_BYTES)
+                .max_encoding_message_size(MAX_MESSAGE_BYTES)
         };
         Self {
-            calls: client(address.clone().channel(sockets.clone())),
-            follow: client(address.clone().channel(sockets.clone())),
+            client: client(address.clone().channel(sockets.clone())),
+            stream_client: client(address.clone().channel(sockets.clone())),
             // A socket file needs no secret: its mode decides who may open it.
             secret: match &address {
-                Address::Unix(_) => None,
-                Address::Tcp(_) => cluster.secret.parse().ok(),
+                DatabaseAddress::Unix(_) => None,
+                DatabaseAddress::Tcp(_) => cluster.secret.parse().ok(),
             },
             address,
         }
@@ -91,13 +91,13 @@ impl Database {
         request
     }
 
-    fn error(&self, status: tonic::Status) -> ClusterError {
+    fn convert_error(&self, status: tonic::Status) -> ClusterError {
         let error = ClusterError::from(status);
         match error.code {
             ErrorCode::NotReady | ErrorCode::OutcomeUnknown => {
                 let address = match &self.address {
-                    Address::Unix(path) => path.display().to_string(),
-                    Address::Tcp(address) => address.clone(),
+                    DatabaseAddress::Unix(path) => path.display().to_string(),
+                    DatabaseAddress::Tcp(address) => address.clone(),
                 };
                 let message = format!("the database of this node does not respond ({address})");
                 ClusterError::new(ErrorCode::DatabaseDown, message)
@@ -112,8 +112,10 @@ impl Database {
     /// When the database does not respond.
     pub async fn state(&self) -> Result<StateResponse, ClusterError> {
         let request = self.request(StateRequest {}, Some(STATE_TIMEOUT));
-        let answer = self.calls.clone().state(request).await;
-        let state = answer.map_err(|status| self.error(status))?.into_inner();
+        let response = self.client.clone().state(request).await;
+        let state = response
+            .map_err(|status| self.convert_error(status))?
+            .into_inner();
         state.check()?;
         Ok(state)
     }
@@ -127,21 +129,25 @@ impl Database {
         request: FollowRequest,
     ) -> Result<Streaming<FollowItem>, ClusterError> {
         let request = self.request(request, None);
-        let answer = self.follow.clone().follow(request).await;
-        Ok(answer.map_err(|status| self.error(status))?.into_inner())
+        let response = self.stream_client.clone().follow(request).await;
+        Ok(response
+            .map_err(|status| self.convert_error(status))?
+            .into_inner())
     }
 
     /// Reports replication progress to the database, until `updates` ends.
     ///
     /// # Errors
     /// When the database stops responding.
-    pub async fn progress(
+    pub async fn report_progress(
         &self,
         updates: impl Stream<Item = ProgressUpdate> + Send + 'static,
     ) -> Result<(), ClusterError> {
         let request = self.request(updates, None);
-        let answer = self.calls.clone().progress(request).await;
-        answer.map(drop).map_err(|status| self.error(status))
+        let response = self.client.clone().progress(request).await;
+        response
+            .map(drop)
+            .map_err(|status| self.convert_error(status))
     }
 
     /// Applies entries of the Raft log.
@@ -150,9 +156,9 @@ impl Database {
     /// When the database does not respond, or cannot apply them now.
     pub async fn apply(&self, request: ApplyRequest) -> Result<Vec<ApplyResult>, ClusterError> {
         let request = self.request(request, Some(APPLY_TIMEOUT));
-        let answer = self.calls.clone().apply(request).await;
-        Ok(answer
-            .map_err(|status| self.error(status))?
+        let response = self.client.clone().apply(request).await;
+        Ok(response
+            .map_err(|status| self.convert_error(status))?
             .into_inner()
             .results)
     }
@@ -164,19 +170,21 @@ impl Database {
     pub async fn snapshot(&self) -> Result<(SnapshotHeader, Bytes), ClusterError> {
         let malformed = |message: &str| ClusterError::new(ErrorCode::Malformed, message);
         let request = self.request(SnapshotRequest {}, Some(SNAPSHOT_TIMEOUT));
-        let answer = self.calls.clone().snapshot(request).await;
-        let mut chunks = answer.map_err(|status| self.error(status))?.into_inner();
+        let response = self.client.clone().snapshot(request).await;
+        let mut chunks = response
+            .map_err(|status| self.convert_error(status))?
+            .into_inner();
         let mut header = None;
         let mut data = Vec::new();
         while let Some(chunk) = chunks
             .message()
             .await
-            .map_err(|status| self.error(status))?
+            .map_err(|status| self.convert_error(status))?
         {
             chunk.check()?;
             header = header.or(chunk.header);
             data.extend_from_slice(&chunk.data);
-            if data.len() > SNAPSHOT_BYTES_MAX {
+            if data.len() > MAX_SNAPSHOT_BYTES {
                 return Err(malformed("the database's snapshot exceeds 1 GiB"));
             }
         }
@@ -193,8 +201,10 @@ impl Database {
     /// When the database does not respond.
     pub async fn tables(&self, request: TablesRequest) -> Result<TablesResponse, ClusterError> {
         let request = self.request(request, Some(COMPARE_TIMEOUT));
-        let answer = self.calls.clone().tables(request).await;
-        Ok(answer.map_err(|status| self.error(status))?.into_inner())
+        let response = self.client.clone().tables(request).await;
+        Ok(response
+            .map_err(|status| self.convert_error(status))?
+            .into_inner())
     }
 
     /// The digests of measurements.
@@ -203,8 +213,10 @@ impl Database {
     /// When the database does not respond, or a file is corrupt.
     pub async fn digests(&self, request: DigestsRequest) -> Result<DigestsResponse, ClusterError> {
         let request = self.request(request, Some(COMPARE_TIMEOUT));
-        let answer = self.calls.clone().digests(request).await;
-        Ok(answer.map_err(|status| self.error(status))?.into_inner())
+        let response = self.client.clone().digests(request).await;
+        Ok(response
+            .map_err(|status| self.convert_error(status))?
+            .into_inner())
     }
 
     /// The digests of each series in a measurement.
@@ -216,8 +228,10 @@ impl Database {
         request: SeriesDigestsRequest,
     ) -> Result<SeriesDigestsResponse, ClusterError> {
         let request = self.request(request, Some(COMPARE_TIMEOUT));
-        let answer = self.calls.clone().series_digests(request).await;
-        Ok(answer.map_err(|status| self.error(status))?.into_inner())
+        let response = self.client.clone().series_digests(request).await;
+        Ok(response
+            .map_err(|status| self.convert_error(status))?
+            .into_inner())
     }
 
     /// Streams rows with their versions.
@@ -226,8 +240,10 @@ impl Database {
     /// When the database does not respond, or has another schema.
     pub async fn rows(&self, request: RowsRequest) -> Result<Streaming<RowsChunk>, ClusterError> {
         let request = self.request(request, None);
-        let answer = self.follow.clone().rows(request).await;
-        Ok(answer.map_err(|status| self.error(status))?.into_inner())
+        let response = self.stream_client.clone().rows(request).await;
+        Ok(response
+            .map_err(|status| self.convert_error(status))?
+            .into_inner())
     }
 
     /// Stores rows of another node and returns their number.
@@ -236,19 +252,26 @@ impl Database {
     /// When the database does not respond, or cannot store them now.
     pub async fn merge_rows(&self, chunk: RowsChunk) -> Result<u64, ClusterError> {
         let request = self.request(chunk, Some(COMPARE_TIMEOUT));
-        let answer = self.calls.clone().merge_rows(request).await;
-        let answer = answer.map_err(|status| self.error(status))?;
-        Ok(answer.into_inner().rows)
+        let response = self.client.clone().merge_rows(request).await;
+        let response = response.map_err(|status| self.convert_error(status))?;
+        Ok(response.into_inner().rows)
     }
 
     /// Marks gaps in the WALs of other nodes as closed, because their points have arrived as rows.
     ///
     /// # Errors
     /// When the database does not respond.
-    pub async fn close_gaps(&self, through: Vec<Watermark>) -> Result<(), ClusterError> {
-        let request = self.request(CloseGapsRequest { through }, Some(STATE_TIMEOUT));
-        let answer = self.calls.clone().close_gaps(request).await;
-        answer.map(drop).map_err(|status| self.error(status))
+    pub async fn close_gaps(&self, watermarks: Vec<Watermark>) -> Result<(), ClusterError> {
+        let request = self.request(
+            CloseGapsRequest {
+                through: watermarks,
+            },
+            Some(STATE_TIMEOUT),
+        );
+        let response = self.client.clone().close_gaps(request).await;
+        response
+            .map(drop)
+            .map_err(|status| self.convert_error(status))
     }
 
     /// Marks the database as incomplete during an initial sync, or as complete again.
@@ -257,8 +280,10 @@ impl Database {
     /// When the database does not respond, or cannot store the mark.
     pub async fn set_syncing(&self, syncing: bool) -> Result<(), ClusterError> {
         let request = self.request(SetSyncingRequest { syncing }, Some(STATE_TIMEOUT));
-        let answer = self.calls.clone().set_syncing(request).await;
-        answer.map(drop).map_err(|status| self.error(status))
+        let response = self.client.clone().set_syncing(request).await;
+        response
+            .map(drop)
+            .map_err(|status| self.convert_error(status))
     }
 
     /// Gives the database and its WAL new identities after its disk was rolled back. The database then needs an initial
@@ -266,10 +291,12 @@ impl Database {
     ///
     /// # Errors
     /// When the database does not respond, or cannot store the identities.
-    pub async fn renew(&self) -> Result<(), ClusterError> {
+    pub async fn renew_identity(&self) -> Result<(), ClusterError> {
         let request = self.request(RenewRequest {}, Some(STATE_TIMEOUT));
-        let answer = self.calls.clone().renew(request).await;
-        answer.map(drop).map_err(|status| self.error(status))
+        let response = self.client.clone().renew(request).await;
+        response
+            .map(drop)
+            .map_err(|status| self.convert_error(status))
     }
 
     /// Replaces the whole schema.
@@ -285,17 +312,19 @@ impl Database {
             header: Some(header),
             data: Bytes::new(),
         }];
-        chunks.extend(data.chunks(CHUNK_BYTES_MAX).map(|data| SnapshotChunk {
+        chunks.extend(data.chunks(MAX_CHUNK_BYTES).map(|data| SnapshotChunk {
             header: None,
             data: Bytes::copy_from_slice(data),
         }));
         let request = self.request(tokio_stream::iter(chunks), Some(SNAPSHOT_TIMEOUT));
-        let answer = self.calls.clone().install_snapshot(request).await;
-        answer.map(drop).map_err(|status| self.error(status))
+        let response = self.client.clone().install_snapshot(request).await;
+        response
+            .map(drop)
+            .map_err(|status| self.convert_error(status))
     }
 }
 
-impl Address {
+impl DatabaseAddress {
     fn channel(self, sockets: Arc<dyn Sockets>) -> Channel {
         let endpoint = Endpoint::from_static("http://database")
             .connect_timeout(CONNECT_TIMEOUT)
@@ -307,8 +336,10 @@ impl Address {
             let (address, sockets) = (self.clone(), sockets.clone());
             async move {
                 Ok::<_, std::io::Error>(TokioIo::new(match address {
-                    Address::Unix(path) => Either::Left(UnixStream::connect(path).await?),
-                    Address::Tcp(address) => Either::Right(sockets.connect(&address).await?),
+                    DatabaseAddress::Unix(path) => Either::Left(UnixStream::connect(path).await?),
+                    DatabaseAddress::Tcp(address) => {
+                        Either::Right(sockets.connect(&address).await?)
+                    }
                 }))
             }
         }))

@@ -8,12 +8,12 @@ mod task;
 use proto::LogId;
 use proto::frame::Frame;
 
-use crate::feed::state::Range;
+use crate::replication::state::HintRange;
 
-pub use memory::MemoryHints;
+pub use memory::MemoryHintStore;
 #[cfg(feature = "rocks")]
-pub use rocks::RocksHints;
-pub use task::{HintTask, Hinting};
+pub use rocks::RocksHintStore;
+pub use task::{HintLogState, HintTask};
 
 /// An error of the hint log.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,11 +28,11 @@ pub enum HintError {
 
 /// The range of one WAL that the hint log covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HeldLog {
-    pub log: LogId,
+pub struct HintedWal {
+    pub wal_id: LogId,
     /// Increases with each new WAL of this node.
     pub epoch: u32,
-    pub range: Range,
+    pub range: HintRange,
 }
 
 /// Storage for hints. All calls may block.
@@ -41,26 +41,26 @@ pub trait HintStore: Send + Sync + 'static {
     ///
     /// # Errors
     /// When the hint log cannot be read.
-    fn logs(&self) -> Result<Vec<HeldLog>, HintError>;
+    fn wals(&self) -> Result<Vec<HintedWal>, HintError>;
 
     /// Stores frames and the range that they complete, durably.
     ///
     /// # Errors
     /// When nothing was stored.
-    fn append(&self, log: LogId, range: Range, frames: &[Frame]) -> Result<(), HintError>;
+    fn append(&self, wal_id: LogId, range: HintRange, frames: &[Frame]) -> Result<(), HintError>;
 
-    /// Reads frames above a position, up to `bytes_max` but at least one.
+    /// Reads frames above a position, up to `max_bytes` but at least one.
     ///
     /// # Errors
     /// When the hint log cannot be read.
-    fn read(&self, log: LogId, after: u64, bytes_max: usize) -> Result<Vec<Frame>, HintError>;
+    fn read(&self, wal_id: LogId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError>;
 
-    /// Removes everything up to a position, or with `whole` everything of the WAL.
+    /// Removes everything up to a position, or with `remove_all` everything of the WAL.
     ///
     /// # Errors
     /// When the hint log cannot be written.
-    fn truncate(&self, log: LogId, through: u64, whole: bool) -> Result<(), HintError>;
+    fn truncate(&self, wal_id: LogId, through: u64, remove_all: bool) -> Result<(), HintError>;
 
     /// Approximate size on disk, in bytes.
-    fn bytes(&self) -> u64;
+    fn size_bytes(&self) -> u64;
 }

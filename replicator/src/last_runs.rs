@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use proto::limits::LAST_RUNS_MAX;
+use proto::limits::MAX_LAST_RUNS;
 use proto::v1::LastRun;
 
 /// By database and query name.
@@ -12,38 +12,38 @@ pub struct LastRuns(BTreeMap<(String, String), LastRun>);
 impl LastRuns {
     /// Merges newer runs and outcomes, and returns whether there were any. Times after `latest_ns` come from a wrong
     /// clock and are ignored. Beyond the limit, the oldest runs are dropped, because dropped queries do not run any more.
-    pub fn learn(&mut self, told: &[LastRun], latest_ns: i64) -> bool {
-        let is_newer = |time: i64, known: Option<i64>| {
-            time <= latest_ns && known.is_none_or(|known| known < time || known > latest_ns)
+    pub fn merge(&mut self, reported: &[LastRun], latest_ns: i64) -> bool {
+        let is_newer = |time: i64, current: Option<i64>| {
+            time <= latest_ns && current.is_none_or(|current| current < time || current > latest_ns)
         };
-        let mut has_news = false;
-        for run in told.iter().filter(|run| run.at_ns <= latest_ns) {
+        let mut has_changed = false;
+        for run in reported.iter().filter(|run| run.at_ns <= latest_ns) {
             let key = (run.database.clone(), run.name.clone());
-            let known = self.0.entry(key).or_insert_with(|| {
-                has_news = true;
+            let stored = self.0.entry(key).or_insert_with(|| {
+                has_changed = true;
                 LastRun {
                     outcome: None,
                     ..run.clone()
                 }
             });
-            if is_newer(run.at_ns, Some(known.at_ns)) {
-                known.at_ns = run.at_ns;
-                has_news = true;
+            if is_newer(run.at_ns, Some(stored.at_ns)) {
+                stored.at_ns = run.at_ns;
+                has_changed = true;
             }
-            let ended = |run: &LastRun| run.outcome.as_ref().map(|outcome| outcome.ended_ns);
-            if ended(run).is_some_and(|time| is_newer(time, ended(known))) {
-                known.outcome.clone_from(&run.outcome);
-                has_news = true;
+            let end_time = |run: &LastRun| run.outcome.as_ref().map(|outcome| outcome.ended_ns);
+            if end_time(run).is_some_and(|time| is_newer(time, end_time(stored))) {
+                stored.outcome.clone_from(&run.outcome);
+                has_changed = true;
             }
         }
-        while self.0.len() > LAST_RUNS_MAX {
+        while self.0.len() > MAX_LAST_RUNS {
             let oldest = self.0.iter().min_by_key(|(_, run)| run.at_ns);
             let Some(oldest) = oldest.map(|(key, _)| key.clone()) else {
                 break;
             };
             self.0.remove(&oldest);
         }
-        has_news
+        has_changed
     }
 
     #[must_use]
@@ -66,8 +66,8 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_outcome_survives_reports_without_one() {
-        let failed = |at_ns, ended_ns| LastRun {
+    fn latest_outcome_survives_report_without_outcome() {
+        let failed_run = |at_ns, ended_ns| LastRun {
             outcome: Some(proto::v1::RunOutcome {
                 ended_ns,
                 error: Some(format!("at {ended_ns}")),
@@ -76,36 +76,36 @@ mod tests {
             ..run("a", at_ns)
         };
         let mut runs = LastRuns::default();
-        assert!(runs.learn(&[failed(i64::MIN, 5)], 10));
+        assert!(runs.merge(&[failed_run(i64::MIN, 5)], 10));
         // A node of an earlier version knows a later run, but no outcomes.
-        assert!(runs.learn(&[run("a", 3)], 10));
-        assert!(!runs.learn(&[failed(3, 4), failed(3, 5), failed(3, 11)], 10));
-        assert_eq!(runs.list(), [failed(3, 5)]);
-        assert!(runs.learn(&[failed(2, 6)], 10));
-        assert_eq!(runs.list(), [failed(3, 6)]);
+        assert!(runs.merge(&[run("a", 3)], 10));
+        assert!(!runs.merge(&[failed_run(3, 4), failed_run(3, 5), failed_run(3, 11)], 10));
+        assert_eq!(runs.list(), [failed_run(3, 5)]);
+        assert!(runs.merge(&[failed_run(2, 6)], 10));
+        assert_eq!(runs.list(), [failed_run(3, 6)]);
     }
 
     #[test]
-    fn the_newest_counts_unless_it_is_of_the_future() {
+    fn newest_run_wins_unless_in_future() {
         let mut runs = LastRuns::default();
-        assert!(runs.learn(&[run("a", 5), run("b", 7)], 10));
-        assert!(!runs.learn(&[run("a", 4), run("b", 7), run("b", 11)], 10));
-        assert!(runs.learn(&[run("a", 6)], 10));
+        assert!(runs.merge(&[run("a", 5), run("b", 7)], 10));
+        assert!(!runs.merge(&[run("a", 4), run("b", 7), run("b", 11)], 10));
+        assert!(runs.merge(&[run("a", 6)], 10));
         assert_eq!(runs.list(), [run("a", 6), run("b", 7)]);
         // This node's clock was ahead.
-        assert!(runs.learn(&[run("b", 5)], 6));
+        assert!(runs.merge(&[run("b", 5)], 6));
         assert_eq!(runs.list(), [run("a", 6), run("b", 5)]);
     }
 
     #[test]
-    fn queries_that_are_gone_make_room() {
+    fn oldest_runs_are_evicted_beyond_limit() {
         let mut runs = LastRuns::default();
-        let many: Vec<LastRun> = (0..=LAST_RUNS_MAX as i64)
-            .map(|at| run(&at.to_string(), at))
+        let reported: Vec<LastRun> = (0..=MAX_LAST_RUNS as i64)
+            .map(|time| run(&time.to_string(), time))
             .collect();
-        runs.learn(&many, i64::MAX);
+        runs.merge(&reported, i64::MAX);
         let list = runs.list();
-        assert_eq!(list.len(), LAST_RUNS_MAX);
+        assert_eq!(list.len(), MAX_LAST_RUNS);
         assert!(!list.contains(&run("0", 0)));
     }
 }

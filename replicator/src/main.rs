@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Parser;
-use daemon::private_files::{keep_private, make_private};
+use daemon::private_files::{make_private, set_private_umask};
 use replicator::app::{self, App, Environment};
 use replicator::config::{self, Config};
 
@@ -13,9 +13,9 @@ use replicator::config::{self, Config};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Exit status for a mistake in the configuration (sysexits.h: EX_CONFIG).
-const BAD_CONFIG: u8 = 78;
+const EXIT_CONFIG_ERROR: u8 = 78;
 /// Exit status for a disk that can no longer be trusted (EX_IOERR).
-const BAD_DISK: u8 = 74;
+const EXIT_IO_ERROR: u8 = 74;
 
 /// Replicates a node's writes to its peers and orders schema changes.
 #[derive(Debug, Parser)]
@@ -37,10 +37,10 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let config = match config::load(arguments.config.as_deref()) {
         Ok(config) => config,
-        Err(error) => return failed(BAD_CONFIG, &error),
+        Err(error) => return report_failure(EXIT_CONFIG_ERROR, &error),
     };
     let level = config::log_filter(&config.logging.level);
-    let settings = observability::tracing::Settings {
+    let settings = observability::tracing::TracingSettings {
         level: &level,
         format: &config.logging.format,
         otlp_endpoint: "",
@@ -49,9 +49,9 @@ fn main() -> ExitCode {
         crates: &["replicator"],
     };
     if let Err(error) = observability::tracing::init(&settings) {
-        return failed(BAD_CONFIG, &error);
+        return report_failure(EXIT_CONFIG_ERROR, &error);
     }
-    keep_private();
+    set_private_umask();
     make_private(Path::new(&config.cluster.replicator_dir));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -59,7 +59,7 @@ fn main() -> ExitCode {
     match runtime {
         Ok(runtime) if arguments.force_new_cluster => runtime.block_on(force_new_cluster(config)),
         Ok(runtime) => runtime.block_on(run(config)),
-        Err(error) => failed(1, &error),
+        Err(error) => report_failure(1, &error),
     }
 }
 
@@ -70,45 +70,45 @@ async fn run(config: Config) -> ExitCode {
     };
     let app = match started {
         Ok(app) => app,
-        Err(error) => return failed(1, &error),
+        Err(error) => return report_failure(1, &error),
     };
     tokio::spawn(app.node.directory.tls().clone().watch(|_| ()));
     tokio::select! {
-        () = daemon::shutdown::signalled() => {
+        () = daemon::shutdown::wait_for_signal() => {
             app.stop().await;
             ExitCode::SUCCESS
         }
-        reason = app.fatal() => failed(BAD_DISK, &reason),
-        () = app.outdated() => {
+        reason = app.wait_for_fatal_error() => report_failure(EXIT_IO_ERROR, &reason),
+        () = app.wait_until_outdated() => {
             app.kill().await;
-            begin_anew()
+            restart_process()
         }
     }
 }
 
 /// Replaces this process with a new one that has the same PID.
-fn begin_anew() -> ExitCode {
+fn restart_process() -> ExitCode {
     let program = match std::env::current_exe() {
         Ok(program) => program,
-        Err(error) => return failed(1, &error),
+        Err(error) => return report_failure(1, &error),
     };
     let arguments = std::env::args_os().skip(1);
     let error = std::process::Command::new(program).args(arguments).exec();
-    failed(1, &error)
+    report_failure(1, &error)
 }
 
 async fn force_new_cluster(config: Config) -> ExitCode {
-    let forced = match Environment::open(&config) {
+    let result = match Environment::open(&config) {
         Ok(environment) => app::force_new_cluster(config, environment).await,
         Err(error) => Err(error),
     };
-    match forced {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => failed(1, &error),
+        Err(error) => report_failure(1, &error),
     }
 }
 
-fn failed(code: u8, error: &dyn std::fmt::Display) -> ExitCode {
+fn report_failure(code: u8, error: &dyn std::fmt::Display) -> ExitCode {
     use std::io::Write;
     // Ignored: with standard error closed, there is nowhere to report to.
     let _written = writeln!(std::io::stderr(), "hyperbytedb-replicator: {error}");

@@ -1,7 +1,7 @@
 //! This node's configuration, and the state that all parts of the replicator share.
 
+pub mod replicated_version;
 pub mod sessions;
-pub mod settling;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,49 +14,49 @@ use proto::config::{SeedSet, parse_peers, seed_set};
 use proto::v1::{Introduction, LastRun, NodeState, RaftPhase, Sender, StateResponse};
 use tokio::sync::watch;
 
-use self::sessions::Sessions;
-use self::settling::Settling;
+use self::replicated_version::ReplicatedVersion;
+use self::sessions::SessionStats;
+use crate::clock::NodeClock;
 use crate::config::Config;
-use crate::database::Database;
-use crate::feed::PipelineState;
-use crate::feed::shared::SharedFeed;
-use crate::hints::Hinting;
+use crate::database::LocalDatabase;
+use crate::hints::HintLogState;
 use crate::last_runs::LastRuns;
 use crate::peer::directory::SharedDirectory;
 use crate::raft::RaftView;
 use crate::raft::types::Raft;
 use crate::random::Random;
-use crate::wall::Wall;
+use crate::replication::PipelineState;
+use crate::replication::shared::SharedQueue;
 
 pub struct Node {
     pub config: Config,
     pub seeds: SeedSet,
-    pub database: Database,
+    pub database: LocalDatabase,
     pub directory: SharedDirectory,
     pub random: Arc<dyn Random>,
-    pub wall: Arc<dyn Wall>,
+    pub clock: Arc<dyn NodeClock>,
     /// The last known state of the database.
-    pub observed: Observed,
+    pub database_status: DatabaseStatus,
     pub raft: RaftState,
-    pub sending: Sending,
+    pub replication: ReplicationState,
     pub alarms: Alarms,
-    pub sessions: Sessions,
-    pub settling: Settling,
+    pub sessions: SessionStats,
+    pub replicated_version: ReplicatedVersion,
     pub last_runs: watch::Sender<LastRuns>,
     pub is_draining: AtomicBool,
     /// The message of a peer that rejects this node, because it was removed from the cluster.
-    pub removed: Mutex<Option<String>>,
+    pub removal_message: Mutex<Option<String>>,
 }
 
 /// The last responses of the database.
 #[derive(Default)]
-pub struct Observed {
+pub struct DatabaseStatus {
     /// `None` while the database does not respond.
     pub state: watch::Sender<Option<StateResponse>>,
     /// Retained while the database does not respond.
-    pub catalog: RwLock<DataIdentity>,
+    pub identity: RwLock<DataIdentity>,
     /// The reason why the database cannot be used; `None` after a success.
-    pub trouble: Mutex<Option<String>>,
+    pub last_error: Mutex<Option<String>>,
 }
 
 /// The identity of a database's data.
@@ -82,11 +82,11 @@ pub struct RaftState {
 
 /// Replication of this node's entries to its peers.
 #[derive(Default)]
-pub struct Sending {
-    pub feed: RwLock<Option<Arc<SharedFeed>>>,
+pub struct ReplicationState {
+    pub queue: RwLock<Option<Arc<SharedQueue>>>,
     /// By the peer's address.
     pub pipelines: RwLock<BTreeMap<String, Arc<PipelineState>>>,
-    pub hinting: Arc<Hinting>,
+    pub hint_log: Arc<HintLogState>,
 }
 
 /// Conditions that make the process exit or restart.
@@ -100,7 +100,7 @@ pub struct Alarms {
     pub is_rolled_back: watch::Sender<bool>,
 }
 
-impl Sending {
+impl ReplicationState {
     /// The state of a peer's pipeline; `None` when there is none.
     #[must_use]
     pub fn pipeline(&self, address: &str) -> Option<Arc<PipelineState>> {
@@ -116,7 +116,7 @@ impl Node {
 
     /// The seed set of a configuration.
     #[must_use]
-    pub fn seeds_of(config: &Config) -> SeedSet {
+    pub fn configured_seeds(config: &Config) -> SeedSet {
         let peers = parse_peers(&config.cluster.peers, config.server.tls_enabled);
         let peers = peers.unwrap_or_default();
         let addresses = peers.iter().map(|peer| peer.address.as_str());
@@ -126,13 +126,13 @@ impl Node {
     /// Identifies this node in all messages to peers.
     #[must_use]
     pub fn sender(&self) -> Sender {
-        let catalog = self.observed.catalog.read().clone();
+        let identity = self.database_status.identity.read().clone();
         Sender {
-            cluster_id: catalog.cluster_id,
+            cluster_id: identity.cluster_id,
             cluster_addr: self.address().to_string(),
             node_id: self.config.cluster.node_id,
             raft_id: self.raft.view.borrow().raft_id,
-            db_id: catalog.db_id,
+            db_id: identity.db_id,
         }
     }
 
@@ -142,7 +142,7 @@ impl Node {
         if self.is_draining.load(Ordering::Relaxed) {
             return NodeState::Draining;
         }
-        let state = self.observed.state.borrow();
+        let state = self.database_status.state.borrow();
         match state.as_ref() {
             None => NodeState::Disconnected,
             Some(state) if state.syncing => NodeState::Syncing,
@@ -153,7 +153,7 @@ impl Node {
 
     /// The time without a heartbeat after which a peer counts as disconnected.
     #[must_use]
-    pub fn silence(&self) -> Duration {
+    pub fn peer_timeout(&self) -> Duration {
         let cluster = &self.config.cluster;
         let secs = cluster
             .heartbeat_interval_secs
@@ -163,19 +163,22 @@ impl Node {
 
     /// The recent introductions of nodes in this cluster. A configured node that has not been added yet does not count.
     #[must_use]
-    pub fn heard_of_cluster(&self) -> Vec<Introduction> {
-        let heard = self.directory.heard_within(self.silence()).into_iter();
-        let heard = heard.map(|heard| heard.introduction);
-        heard
-            .filter(|heard| self.is_of_cluster(heard.sender.as_ref()))
+    pub fn live_cluster_peers(&self) -> Vec<Introduction> {
+        let heartbeats = self
+            .directory
+            .heartbeats_within(self.peer_timeout())
+            .into_iter();
+        let introductions = heartbeats.map(|heartbeat| heartbeat.introduction);
+        introductions
+            .filter(|peer| self.is_same_cluster(peer.sender.as_ref()))
             .collect()
     }
 
     /// Whether a node is known to belong to the same cluster as this one.
     #[must_use]
-    pub fn is_of_cluster(&self, sender: Option<&Sender>) -> bool {
-        let own = self.cluster_id();
-        !own.is_empty() && sender.is_some_and(|sender| sender.cluster_id == own)
+    pub fn is_same_cluster(&self, sender: Option<&Sender>) -> bool {
+        let cluster_id = self.cluster_id();
+        !cluster_id.is_empty() && sender.is_some_and(|sender| sender.cluster_id == cluster_id)
     }
 
     /// Whether this process founded the cluster.
@@ -187,15 +190,15 @@ impl Node {
     /// The cluster's id, once it is known.
     #[must_use]
     pub fn cluster_id(&self) -> Bytes {
-        self.observed.catalog.read().cluster_id.clone()
+        self.database_status.identity.read().cluster_id.clone()
     }
 
     /// Merges newer runs of continuous queries.
-    pub fn learn_last_runs(&self, told: &[LastRun]) {
+    pub fn merge_last_runs(&self, reported: &[LastRun]) {
         let skew_ms = self.config.cluster.max_clock_skew_ms;
         let skew_ns = i64::try_from(skew_ms.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
-        let latest_ns = self.wall.ns().saturating_add(skew_ns);
+        let latest_ns = self.clock.now_ns().saturating_add(skew_ns);
         self.last_runs
-            .send_if_modified(|known| known.learn(told, latest_ns));
+            .send_if_modified(|last_runs| last_runs.merge(reported, latest_ns));
     }
 }

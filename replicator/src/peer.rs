@@ -1,7 +1,7 @@
 //! The other nodes: their addresses, their last introductions, and connections to them.
 
 pub mod client;
-pub mod clock;
+pub mod cluster_time;
 pub mod connect;
 pub mod directory;
 pub mod tls;

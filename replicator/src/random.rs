@@ -8,7 +8,7 @@ pub trait Random: Send + Sync + 'static {
     fn next(&self) -> u64;
 
     /// A number from 0 to 1.
-    fn unit(&self) -> f64 {
+    fn next_f64(&self) -> f64 {
         (self.next() >> 11) as f64 / (1_u64 << 53) as f64
     }
 }

@@ -4,16 +4,18 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-const EACH: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The time of the last warning.
 #[derive(Debug, Default)]
-pub struct Reminder(Option<Instant>);
+pub struct WarningThrottle(Option<Instant>);
 
-impl Reminder {
+impl WarningThrottle {
     /// Whether the warning is due: the first time, and then once a minute.
     pub fn is_due(&mut self) -> bool {
-        let is_due = self.0.is_none_or(|at| at.elapsed() >= EACH);
+        let is_due = self
+            .0
+            .is_none_or(|last_warning| last_warning.elapsed() >= WARNING_INTERVAL);
         if is_due {
             self.0 = Some(Instant::now());
         }
@@ -26,15 +28,15 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn it_is_due_at_once_and_each_minute() {
-        let mut reminder = Reminder::default();
-        let mut due = Vec::new();
+    async fn warning_is_due_at_once_then_every_minute() {
+        let mut reminder = WarningThrottle::default();
+        let mut due_seconds = Vec::new();
         for second in 0..130 {
             if reminder.is_due() {
-                due.push(second);
+                due_seconds.push(second);
             }
             tokio::time::advance(Duration::from_secs(1)).await;
         }
-        assert_eq!(due, [0, 60, 120]);
+        assert_eq!(due_seconds, [0, 60, 120]);
     }
 }

@@ -13,29 +13,29 @@ use rocksdb::{DB, DBCompressionType, Options, WriteOptions};
 pub fn open(
     path: &Path,
     write_buffer_bytes: usize,
-    give_up: impl FnOnce() -> io::Result<()>,
+    on_corruption: impl FnOnce() -> io::Result<()>,
 ) -> Result<DB, String> {
-    let failed = |error: io::Error| format!("{}: {error}", path.display());
-    std::fs::create_dir_all(path).map_err(failed)?;
+    let describe_error = |error: io::Error| format!("{}: {error}", path.display());
+    std::fs::create_dir_all(path).map_err(describe_error)?;
     let options = options(path, write_buffer_bytes);
-    let damaged = rocksdb_files::damaged_in(path).map_err(failed)?;
-    let damage = match damaged.first() {
+    let corrupt_files = rocksdb_files::find_corrupt_files(path).map_err(describe_error)?;
+    let corruption = match corrupt_files.first() {
         Some((file, _)) => file.display().to_string(),
         None => match DB::open(&options, path) {
             Ok(database) => return Ok(database),
-            Err(error) if rocksdb_files::reports_damage(&error) => error.to_string(),
-            Err(error) if rocksdb_files::reports_lock(&error) => {
+            Err(error) if rocksdb_files::is_corruption_error(&error) => error.to_string(),
+            Err(error) if rocksdb_files::is_lock_error(&error) => {
                 let path = path.display();
                 return Err(format!("another replicator is using {path}: stop it first"));
             }
             Err(error) => return Err(error.to_string()),
         },
     };
-    tracing::error!(path = %path.display(), damage, "database is corrupt; starting with an empty one");
-    give_up()
+    tracing::error!(path = %path.display(), damage = corruption, "database is corrupt; starting with an empty one");
+    on_corruption()
         .and_then(|()| std::fs::remove_dir_all(path))
         .and_then(|()| std::fs::create_dir_all(path))
-        .map_err(failed)?;
+        .map_err(describe_error)?;
     DB::open(&options, path).map_err(|error| error.to_string())
 }
 
@@ -55,7 +55,7 @@ fn options(path: &Path, write_buffer_bytes: usize) -> Options {
 
 /// Options for durable writes.
 #[must_use]
-pub fn synced() -> WriteOptions {
+pub fn sync_write_options() -> WriteOptions {
     let mut options = WriteOptions::default();
     options.set_sync(true);
     options
@@ -74,15 +74,17 @@ mod tests {
     const RECORDS: usize = 500;
 
     /// A database directory as `kill -9` leaves it.
-    fn killed() -> tempfile::TempDir {
-        let (running, killed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let database = open(running.path(), 1 << 20, || Ok(())).unwrap();
+    fn crashed_directory() -> tempfile::TempDir {
+        let (live_dir, crashed_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let database = open(live_dir.path(), 1 << 20, || Ok(())).unwrap();
         for number in 0..RECORDS {
             let key = number.to_be_bytes();
-            database.put_opt(key, [7; 100], &synced()).unwrap();
+            database
+                .put_opt(key, [7; 100], &sync_write_options())
+                .unwrap();
         }
-        copy(running.path(), killed.path());
-        killed
+        copy(live_dir.path(), crashed_dir.path());
+        crashed_dir
     }
 
     fn copy(from: &Path, to: &Path) {
@@ -93,7 +95,7 @@ mod tests {
     }
 
     /// Flips a bit, but not at the end of a file: corruption there could also be the effect of a power loss.
-    fn damage(directory: &Path, dice: &mut StdRng) -> String {
+    fn flip_random_bit(directory: &Path, rng: &mut StdRng) -> String {
         let files = std::fs::read_dir(directory).unwrap();
         let mut files: Vec<PathBuf> = files.map(|entry| entry.unwrap().path()).collect();
         files.retain(|file| {
@@ -101,33 +103,33 @@ mod tests {
             name.ends_with(".log") || name.starts_with("MANIFEST") || name == "CURRENT"
         });
         files.sort();
-        let file = &files[dice.random_range(0..files.len())];
+        let file = &files[rng.random_range(0..files.len())];
         let mut bytes = std::fs::read(file).unwrap();
-        let at = dice.random_range(0..bytes.len().saturating_sub(256).max(1));
-        bytes[at] ^= 1 << dice.random_range(0..8);
+        let offset = rng.random_range(0..bytes.len().saturating_sub(256).max(1));
+        bytes[offset] ^= 1 << rng.random_range(0..8);
         std::fs::write(file, bytes).unwrap();
-        format!("byte {at} of {}", file.display())
+        format!("byte {offset} of {}", file.display())
     }
 
     /// `DAMAGE_SEEDS=1000` tries that many seeds. `make damage` selects this test by the word "damage" in its name.
     #[test]
-    fn a_damaged_database_has_all_its_records_or_none() {
+    fn damaged_database_keeps_all_records_or_none() {
         let seeds = std::env::var("DAMAGE_SEEDS").ok();
         let seeds = seeds.and_then(|seeds| seeds.parse().ok()).unwrap_or(40);
-        let killed = killed();
+        let crashed_dir = crashed_directory();
         for seed in 0..seeds {
-            let tried = tempfile::tempdir().unwrap();
-            copy(killed.path(), tried.path());
-            let what = damage(tried.path(), &mut StdRng::seed_from_u64(seed));
-            let is_given_up = Cell::new(false);
-            let give_up = || {
-                is_given_up.set(true);
+            let directory = tempfile::tempdir().unwrap();
+            copy(crashed_dir.path(), directory.path());
+            let description = flip_random_bit(directory.path(), &mut StdRng::seed_from_u64(seed));
+            let was_reset = Cell::new(false);
+            let on_corruption = || {
+                was_reset.set(true);
                 Ok(())
             };
-            let database = open(tried.path(), 1 << 20, give_up).unwrap();
-            let found = database.iterator(rocksdb::IteratorMode::Start).count();
-            let wanted = if is_given_up.get() { 0 } else { RECORDS };
-            assert_eq!(found, wanted, "seed {seed}: {what}");
+            let database = open(directory.path(), 1 << 20, on_corruption).unwrap();
+            let actual = database.iterator(rocksdb::IteratorMode::Start).count();
+            let expected = if was_reset.get() { 0 } else { RECORDS };
+            assert_eq!(actual, expected, "seed {seed}: {description}");
         }
     }
 }

@@ -17,7 +17,7 @@ use hyper::{HeaderMap, Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use proto::frame::header;
-use proto::limits::MESSAGE_BYTES_MAX;
+use proto::limits::MAX_MESSAGE_BYTES;
 use proto::v1::peer_server::PeerServer;
 use proto::v1::replicator_server::ReplicatorServer;
 use proto::{ClusterError, ErrorCode};
@@ -33,9 +33,9 @@ use self::peers::PeerService;
 use crate::node::Node;
 use crate::sockets::{Listener, Stream};
 
-const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of connections from peers and scrapers.
-const CONNECTIONS_MAX: usize = 1024;
+const MAX_CONNECTIONS: usize = 1024;
 
 /// Binds the socket for the database. A socket file without a listener was left by a killed process and is replaced.
 ///
@@ -60,37 +60,37 @@ pub fn bind_unix(path: &Path) -> io::Result<UnixListener> {
 }
 
 /// Whether a request carries the cluster secret.
-fn is_known(headers: &HeaderMap, secret: &str) -> bool {
-    let given = headers
+fn has_valid_secret(headers: &HeaderMap, secret: &str) -> bool {
+    let provided = headers
         .get(header::CLUSTER_SECRET)
-        .map_or(&[][..], |given| given.as_bytes());
-    let wanted = secret.as_bytes();
+        .map_or(&[][..], |value| value.as_bytes());
+    let expected = secret.as_bytes();
     // Compares in constant time, so that the duration does not reveal where the secrets differ.
-    let differ = given
+    let difference = provided
         .iter()
-        .zip(wanted)
-        .fold(0, |all, (a, b)| all | (a ^ b));
-    given.len() == wanted.len() && differ == 0
+        .zip(expected)
+        .fold(0, |bits, (a, b)| bits | (a ^ b));
+    provided.len() == expected.len() && difference == 0
 }
 
-fn wrong_secret(who: &str) -> Response<Body> {
+fn wrong_secret_response(caller: &str) -> Response<Body> {
     let message =
-        format!("{who} sent a different cluster.secret: it must be the same on all nodes");
+        format!("{caller} sent a different cluster.secret: it must be the same on all nodes");
     tracing::error!("{message}");
     Status::from(ClusterError::new(ErrorCode::WrongSecret, message)).into_http()
 }
 
 /// Serves peers and scrapers. Never returns.
 pub async fn serve_peers(node: Arc<Node>, listener: Box<dyn Listener>) {
-    let places = Arc::new(tokio::sync::Semaphore::new(CONNECTIONS_MAX));
+    let permits = Arc::new(tokio::sync::Semaphore::new(MAX_CONNECTIONS));
     let access = Arc::new(MetricsAccess::default());
     let mut connections = tokio::task::JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
-        let Ok(place) = places.clone().acquire_owned().await else {
+        let Ok(permit) = permits.clone().acquire_owned().await else {
             return;
         };
-        let (stream, from) = match listener.accept().await {
+        let (stream, remote_addr) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");
@@ -101,47 +101,51 @@ pub async fn serve_peers(node: Arc<Node>, listener: Box<dyn Listener>) {
         let (node, access) = (node.clone(), access.clone());
         let acceptor = node.directory.tls().get().server.map(TlsAcceptor::from);
         connections.spawn(async move {
-            let _place = place;
+            let _permit = permit;
             let Some(acceptor) = acceptor else {
-                return peer_connection(node, access, stream, from).await;
+                return serve_peer_connection(node, access, stream, remote_addr).await;
             };
-            match tokio::time::timeout(HANDSHAKE_LIMIT, acceptor.accept(stream)).await {
-                Ok(Ok(stream)) => peer_connection(node, access, Box::new(stream), from).await,
-                Ok(Err(error)) => tracing::debug!(%from, %error, "TLS handshake failed"),
-                Err(_) => tracing::debug!(%from, "TLS handshake timed out after 5 s"),
+            match tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await {
+                Ok(Ok(stream)) => {
+                    serve_peer_connection(node, access, Box::new(stream), remote_addr).await
+                }
+                Ok(Err(error)) => {
+                    tracing::debug!(from = %remote_addr, %error, "TLS handshake failed")
+                }
+                Err(_) => tracing::debug!(from = %remote_addr, "TLS handshake timed out after 5 s"),
             }
         });
     }
 }
 
-async fn peer_connection(
+async fn serve_peer_connection(
     node: Arc<Node>,
     access: Arc<MetricsAccess>,
     stream: Stream,
-    from: String,
+    remote_addr: String,
 ) {
-    let calls = PeerServer::new(PeerService { node: node.clone() })
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let service = PeerServer::new(PeerService { node: node.clone() })
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
     serve(stream, move |request: Request<Incoming>| {
-        let (node, mut calls, from) = (node.clone(), calls.clone(), from.clone());
+        let (node, mut service, remote_addr) = (node.clone(), service.clone(), remote_addr.clone());
         let access = access.clone();
         async move {
             let path = request.uri().path();
             if path == "/metrics" && !access.allows(&node, request.headers()).await {
-                return admin::ask_who()
+                return admin::unauthorized_response()
                     .map(|body| Body::new(body.map_err(|never| match never {})));
             }
             if !path.starts_with("/hyperbytedb.v1.") {
-                let answer = admin::answer(&node, path);
-                return answer.map(|body| Body::new(body.map_err(|never| match never {})));
+                let response = admin::handle_request(&node, path);
+                return response.map(|body| Body::new(body.map_err(|never| match never {})));
             }
             let secret = &node.config.cluster.secret;
-            if !secret.is_empty() && !is_known(request.headers(), secret) {
-                return wrong_secret(&from);
+            if !secret.is_empty() && !has_valid_secret(request.headers(), secret) {
+                return wrong_secret_response(&remote_addr);
             }
-            match calls.call(request).await {
-                Ok(answer) => answer,
+            match service.call(request).await {
+                Ok(response) => response,
                 Err(never) => match never {},
             }
         }
@@ -151,13 +155,17 @@ async fn peer_connection(
 
 /// Serves the database. Never returns. Over TCP, the database must send the cluster secret. A socket file is protected
 /// by its mode.
-pub async fn serve_database(node: Arc<Node>, listener: Box<dyn Listener>, asks_secret: bool) {
+pub async fn serve_database(node: Arc<Node>, listener: Box<dyn Listener>, requires_secret: bool) {
     let mut connections = tokio::task::JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, _)) => {
-                connections.spawn(database_connection(node.clone(), stream, asks_secret));
+                connections.spawn(serve_database_connection(
+                    node.clone(),
+                    stream,
+                    requires_secret,
+                ));
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept the database's connection");
@@ -167,18 +175,19 @@ pub async fn serve_database(node: Arc<Node>, listener: Box<dyn Listener>, asks_s
     }
 }
 
-async fn database_connection(node: Arc<Node>, stream: Stream, asks_secret: bool) {
-    let calls = ReplicatorServer::new(ReplicatorService { node: node.clone() })
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX);
+async fn serve_database_connection(node: Arc<Node>, stream: Stream, requires_secret: bool) {
+    let service = ReplicatorServer::new(ReplicatorService { node: node.clone() })
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
     serve(stream, move |request: Request<Incoming>| {
-        let (node, mut calls) = (node.clone(), calls.clone());
+        let (node, mut service) = (node.clone(), service.clone());
         async move {
-            if asks_secret && !is_known(request.headers(), &node.config.cluster.secret) {
-                return wrong_secret("the database of this node");
+            if requires_secret && !has_valid_secret(request.headers(), &node.config.cluster.secret)
+            {
+                return wrong_secret_response("the database of this node");
             }
-            match calls.call(request).await {
-                Ok(answer) => answer,
+            match service.call(request).await {
+                Ok(response) => response,
                 Err(never) => match never {},
             }
         }
@@ -186,14 +195,14 @@ async fn database_connection(node: Arc<Node>, stream: Stream, asks_secret: bool)
     .await;
 }
 
-async fn serve<F, A>(stream: Stream, answer: F)
+async fn serve<F, A>(stream: Stream, handler: F)
 where
     F: Fn(Request<Incoming>) -> A + Send + Sync + 'static,
     A: Future<Output = Response<Body>> + Send + 'static,
 {
     let service = hyper::service::service_fn(move |request| {
-        let answering = answer(request);
-        async move { Ok::<_, std::convert::Infallible>(answering.await) }
+        let response = handler(request);
+        async move { Ok::<_, std::convert::Infallible>(response.await) }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder

@@ -15,55 +15,55 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 pub type Stream = Box<dyn Connection>;
 
 /// A pending network operation.
-pub type Pending<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
+pub type IoFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
 /// Accepts connections.
 pub trait Listener: Send + Sync {
     /// The next connection, and the address that it comes from.
-    fn accept(&self) -> Pending<'_, (Stream, String)>;
+    fn accept(&self) -> IoFuture<'_, (Stream, String)>;
 }
 
 /// A network.
 pub trait Sockets: Send + Sync + 'static {
     /// Listens on an address of this machine.
-    fn listen<'a>(&'a self, address: &'a str) -> Pending<'a, Box<dyn Listener>>;
+    fn listen<'a>(&'a self, address: &'a str) -> IoFuture<'a, Box<dyn Listener>>;
 
-    fn connect<'a>(&'a self, address: &'a str) -> Pending<'a, Stream>;
+    fn connect<'a>(&'a self, address: &'a str) -> IoFuture<'a, Stream>;
 }
 
 /// The network of the operating system.
 #[derive(Debug, Default)]
-pub struct Tcp;
+pub struct TcpSockets;
 
 impl Listener for TcpListener {
-    fn accept(&self) -> Pending<'_, (Stream, String)> {
+    fn accept(&self) -> IoFuture<'_, (Stream, String)> {
         Box::pin(async {
-            let (stream, from) = TcpListener::accept(self).await?;
+            let (stream, remote_addr) = TcpListener::accept(self).await?;
             // Ignored, because a failure only delays responses.
-            let _fast = stream.set_nodelay(true);
-            Ok((Box::new(stream) as Stream, from.to_string()))
+            let _result = stream.set_nodelay(true);
+            Ok((Box::new(stream) as Stream, remote_addr.to_string()))
         })
     }
 }
 
 impl Listener for UnixListener {
-    fn accept(&self) -> Pending<'_, (Stream, String)> {
+    fn accept(&self) -> IoFuture<'_, (Stream, String)> {
         Box::pin(async {
-            let (stream, _nobody) = UnixListener::accept(self).await?;
+            let (stream, _address) = UnixListener::accept(self).await?;
             Ok((Box::new(stream) as Stream, "a local process".to_string()))
         })
     }
 }
 
-impl Sockets for Tcp {
-    fn listen<'a>(&'a self, address: &'a str) -> Pending<'a, Box<dyn Listener>> {
+impl Sockets for TcpSockets {
+    fn listen<'a>(&'a self, address: &'a str) -> IoFuture<'a, Box<dyn Listener>> {
         Box::pin(async move {
             let listener = TcpListener::bind(address).await?;
             Ok(Box::new(listener) as Box<dyn Listener>)
         })
     }
 
-    fn connect<'a>(&'a self, address: &'a str) -> Pending<'a, Stream> {
+    fn connect<'a>(&'a self, address: &'a str) -> IoFuture<'a, Stream> {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await?;
             stream.set_nodelay(true)?;

@@ -4,14 +4,14 @@ use std::sync::atomic::Ordering;
 
 use proto::v1::{NodeState, PeerStatus, RaftRole, StatusResponse};
 
-use crate::hello::introduction::introduction;
+use crate::heartbeat::introduction::introduction;
 use crate::node::Node;
 
 /// The status of this node and its peers.
 #[must_use]
 pub fn status(node: &Node) -> StatusResponse {
     let raft = node.raft.view.borrow().clone();
-    let feed = node.sending.feed.read().clone();
+    let queue = node.replication.queue.read().clone();
     let leader = raft
         .members
         .iter()
@@ -22,7 +22,7 @@ pub fn status(node: &Node) -> StatusResponse {
     let leader_node_id = match leader_addr.as_str() {
         "" => 0,
         address if address == node.address() => node.config.cluster.node_id,
-        address => sender_of(node, address).map_or(0, |sender| sender.node_id),
+        address => last_sender(node, address).map_or(0, |sender| sender.node_id),
     };
     let introduction = introduction(node);
     StatusResponse {
@@ -38,22 +38,22 @@ pub fn status(node: &Node) -> StatusResponse {
         leader_addr,
         membership_index: raft.membership_index,
         applied_index: introduction.applied_index,
-        peers: peers(node),
+        peers: peer_statuses(node),
         clock_offset_ms: node.directory.cluster_offset_ms(),
-        degraded: degraded(node),
-        acknowledged: feed.map_or(0, |feed| feed.read(|feed| feed.acknowledged())),
-        hint_bytes: node.sending.hinting.bytes.load(Ordering::Relaxed),
+        degraded: current_problems(node),
+        acknowledged: queue.map_or(0, |queue| queue.read(|queue| queue.acknowledged())),
+        hint_bytes: node.replication.hint_log.bytes.load(Ordering::Relaxed),
         phase: introduction.phase,
     }
 }
 
-fn sender_of(node: &Node, address: &str) -> Option<proto::v1::Sender> {
-    node.directory.last_heard(address)?.introduction.sender
+fn last_sender(node: &Node, address: &str) -> Option<proto::v1::Sender> {
+    node.directory.last_heartbeat(address)?.introduction.sender
 }
 
 /// The entry of this node in the list of nodes.
 #[must_use]
-pub fn itself(node: &Node) -> PeerStatus {
+pub fn local_status(node: &Node) -> PeerStatus {
     let introduction = introduction(node);
     // A copy, because `node_state` borrows the view again, which deadlocks if a writer waits in between.
     let raft = node.raft.view.borrow().clone();
@@ -63,16 +63,16 @@ pub fn itself(node: &Node) -> PeerStatus {
         replicator_addr: introduction.replicator_addr,
         state: node.node_state().into(),
         clock_offset_ms: node.directory.cluster_offset_ms(),
-        raft: role_of(&raft.members, node.address()).into(),
+        raft: raft_role(&raft.members, node.address()).into(),
         db_id: introduction.sender.map_or(0, |sender| sender.db_id),
-        last_heartbeat_ms: node.wall.ms(),
+        last_heartbeat_ms: node.clock.now_ms(),
         raft_id: raft.raft_id,
         schema_index: introduction.schema_index,
         ..PeerStatus::default()
     }
 }
 
-fn role_of(members: &[proto::v1::Member], address: &str) -> RaftRole {
+fn raft_role(members: &[proto::v1::Member], address: &str) -> RaftRole {
     match members.iter().find(|member| member.cluster_addr == address) {
         None => RaftRole::None,
         Some(member) if member.voter => RaftRole::Voter,
@@ -82,84 +82,96 @@ fn role_of(members: &[proto::v1::Member], address: &str) -> RaftRole {
 
 /// The status of each peer.
 #[must_use]
-pub fn peers(node: &Node) -> Vec<PeerStatus> {
+pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
     let raft = node.raft.view.borrow().clone();
-    let feed = node.sending.feed.read().clone();
-    let silence = node.silence();
-    let one = |peer: proto::config::Peer| {
+    let queue = node.replication.queue.read().clone();
+    let peer_timeout = node.peer_timeout();
+    let peer_status = |peer: proto::config::PeerAddress| {
         let address = peer.address;
-        let heard = node.directory.last_heard(&address);
-        let introduction = heard.as_ref().map(|heard| heard.introduction.clone());
+        let heartbeat = node.directory.last_heartbeat(&address);
+        let introduction = heartbeat
+            .as_ref()
+            .map(|heartbeat| heartbeat.introduction.clone());
         let introduction = introduction.unwrap_or_default();
         let sender = introduction.sender.clone().unwrap_or_default();
-        let silent = node.directory.silent_for(&address, silence);
-        let is_alive = heard
-            .as_ref()
-            .is_some_and(|heard| heard.at.elapsed() <= silence && silent.is_none());
+        let outage_reason = node.directory.outage_reason(&address, peer_timeout);
+        let is_alive = heartbeat.as_ref().is_some_and(|heartbeat| {
+            heartbeat.received_at.elapsed() <= peer_timeout && outage_reason.is_none()
+        });
         let state = match (is_alive, introduction.state()) {
-            (false, _) if heard.is_none() => NodeState::Joining,
+            (false, _) if heartbeat.is_none() => NodeState::Joining,
             (false, _) => NodeState::Disconnected,
             (true, NodeState::Unspecified) => NodeState::Active,
-            (true, told) => told,
+            (true, reported_state) => reported_state,
         };
-        let pipeline = node.sending.pipeline(&address);
-        let (mut lag, mut since, mut cursor, mut hinted) = ((0, 0, 0), None, None, 0);
-        if let Some(feed) = &feed {
-            let now = feed.now_ms();
-            feed.read(|feed| {
-                lag = feed.lag(&address, now);
-                since = feed.lacks_since(&address);
-                cursor = feed.peers().get(&address).cloned();
-                let behind = cursor.as_ref().zip(feed.hints());
-                hinted = behind.map_or(0, |(cursor, range)| {
+        let pipeline = node.replication.pipeline(&address);
+        let (mut lag, mut oldest_pending_ms, mut cursor, mut hinted_count) =
+            ((0, 0, 0), None, None, 0);
+        if let Some(queue) = &queue {
+            let now = queue.now_ms();
+            queue.read(|queue| {
+                lag = queue.lag(&address, now);
+                oldest_pending_ms = queue.oldest_pending_ms(&address);
+                cursor = queue.peers().get(&address).cloned();
+                let cursor_and_hints = cursor.as_ref().zip(queue.hint_range());
+                hinted_count = cursor_and_hints.map_or(0, |(cursor, range)| {
                     range
                         .through
-                        .saturating_sub(cursor.answered.max(range.from))
+                        .saturating_sub(cursor.confirmed.max(range.from))
                 });
             });
         }
         let cursor = cursor.unwrap_or_default();
-        let error = node.directory.blocked(&address);
-        let failed = pipeline.and_then(|pipeline| pipeline.error.lock().clone());
-        let hint_bytes = match hinted {
+        let block_reason = node.directory.block_reason(&address);
+        let send_error = pipeline.and_then(|pipeline| pipeline.error.lock().clone());
+        let hint_bytes = match hinted_count {
             0 => 0,
-            _ => node.sending.hinting.bytes.load(Ordering::Relaxed),
+            _ => node.replication.hint_log.bytes.load(Ordering::Relaxed),
         };
         // The lag in memory starts from zero in each process.
-        let waited_ms = since.map_or(0, |since| node.wall.ms().saturating_sub(since));
+        let waited_ms = oldest_pending_ms.map_or(0, |written_ms| {
+            node.clock.now_ms().saturating_sub(written_ms)
+        });
         let lag_seconds = waited_ms.max(lag.2) as f64 / 1000.0;
         PeerStatus {
             node_id: sender.node_id,
-            replicator_addr: node.directory.replicator(&address).unwrap_or_default(),
+            replicator_addr: node.directory.replicator_addr(&address).unwrap_or_default(),
             state: state.into(),
             lag_entries: lag.0,
             lag_bytes: lag.1,
             lag_seconds,
             hint_bytes,
-            hint_age_seconds: if hinted == 0 { 0.0 } else { lag_seconds },
+            hint_age_seconds: if hinted_count == 0 { 0.0 } else { lag_seconds },
             clock_offset_ms: node.directory.offset_ms(&address).unwrap_or(0),
-            raft: role_of(&raft.members, &address).into(),
+            raft: raft_role(&raft.members, &address).into(),
             db_id: sender.db_id,
-            last_heartbeat_ms: heard.map_or(0, |heard| heard.wall_ms),
-            answered: cursor.answered,
+            last_heartbeat_ms: heartbeat.map_or(0, |heartbeat| heartbeat.wall_ms),
+            answered: cursor.confirmed,
             gap_end: cursor.gap_end,
-            error: error.or(failed).or(silent).unwrap_or_default(),
+            error: block_reason
+                .or(send_error)
+                .or(outage_reason)
+                .unwrap_or_default(),
             raft_id: sender.raft_id,
             schema_index: introduction.schema_index,
             cluster_addr: address,
         }
     };
-    node.directory.peers().into_iter().map(one).collect()
+    node.directory
+        .peers()
+        .into_iter()
+        .map(peer_status)
+        .collect()
 }
 
 /// A warning when this node's clock is wrong.
 #[must_use]
-pub fn wrong_clock(node: &Node) -> Option<String> {
+pub fn clock_skew_warning(node: &Node) -> Option<String> {
     let offset = node.directory.cluster_offset_ms();
-    let bound = node.config.cluster.max_clock_skew_ms;
-    (offset.unsigned_abs() > bound).then(|| {
+    let max_skew_ms = node.config.cluster.max_clock_skew_ms;
+    (offset.unsigned_abs() > max_skew_ms).then(|| {
         format!(
-            "clock: this node's clock is {} ms from cluster time, more than {bound} ms \
+            "clock: this node's clock is {} ms from cluster time, more than {max_skew_ms} ms \
              (cluster.max_clock_skew_ms)",
             -offset
         )
@@ -168,21 +180,23 @@ pub fn wrong_clock(node: &Node) -> Option<String> {
 
 /// All current problems, as sentences.
 #[must_use]
-pub fn degraded(node: &Node) -> Vec<String> {
-    let mut told = Vec::new();
-    if node.observed.state.borrow().is_none() {
-        let trouble = node.observed.trouble.lock().clone();
-        told.push(trouble.unwrap_or_else(|| "the database of this node does not respond".into()));
+pub fn current_problems(node: &Node) -> Vec<String> {
+    let mut problems = Vec::new();
+    if node.database_status.state.borrow().is_none() {
+        let last_error = node.database_status.last_error.lock().clone();
+        problems.push(
+            last_error.unwrap_or_else(|| "the database of this node does not respond".into()),
+        );
     }
-    told.extend(wrong_clock(node));
-    told.extend(node.directory.tls().get().ended());
-    if let Some(failing) = node.sending.hinting.failing.lock().clone() {
-        told.push(format!("hints: {failing}"));
+    problems.extend(clock_skew_warning(node));
+    problems.extend(node.directory.tls().get().expiry_warning());
+    if let Some(error) = node.replication.hint_log.last_error.lock().clone() {
+        problems.push(format!("hints: {error}"));
     }
     for peer in node.directory.peers() {
-        if let Some(reason) = node.directory.blocked(&peer.address) {
-            told.push(format!("{}: {reason}", peer.address));
+        if let Some(reason) = node.directory.block_reason(&peer.address) {
+            problems.push(format!("{}: {reason}", peer.address));
         }
     }
-    told
+    problems
 }

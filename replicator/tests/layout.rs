@@ -9,7 +9,7 @@ mod arrows;
 
 use std::path::Path;
 
-use arrows::Arrows;
+use arrows::LayerRules;
 
 /// From the bottom up: a folder may use only the folders of earlier rows.
 const LEVELS: &[&[&str]] = &[
@@ -37,13 +37,13 @@ const LEVELS: &[&[&str]] = &[
 ];
 
 #[test]
-fn folders_use_what_stands_below_them() {
-    let arrows = Arrows {
+fn modules_depend_only_on_lower_layers() {
+    let rules = LayerRules {
         levels: LEVELS,
         exceptions: &[],
         top: &["app", "lib", "main"],
         tests: &["tests"],
     };
-    let wrong = arrows.wrong(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    let violations = rules.violations(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
+    assert!(violations.is_empty(), "{violations:#?}");
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use common::slow::Slow;
+use common::latency::SlowSockets;
 use common::{TestCluster, wait_until};
 use process_tests::tools::free_address;
 use proto::config::Cluster;
@@ -19,13 +19,13 @@ use proto::v1::{
     change::Kind, change_members_request,
 };
 use proto::{ClusterError, ErrorCode};
-use replicator::hello::introduction::introduction;
+use replicator::heartbeat::introduction::introduction;
 use replicator::node::Node;
 use replicator::schema::{propose, read_index};
 use replicator::server::database::ReplicatorService;
 use tonic::Request;
 
-async fn create(node: &Arc<Node>, name: &str) -> Result<String, ClusterError> {
+async fn create_database(node: &Arc<Node>, name: &str) -> Result<String, ClusterError> {
     let request = ProposeRequest {
         request_id: propose::new_request_id(node).into(),
         change: Some(Change {
@@ -41,12 +41,12 @@ async fn create(node: &Arc<Node>, name: &str) -> Result<String, ClusterError> {
     Ok(response.result.unwrap_or_default().code)
 }
 
-async fn same_everywhere(cluster: &TestCluster, nodes: &[usize], wanted: &[String]) {
+async fn wait_for_schema(cluster: &TestCluster, nodes: &[usize], expected: &[String]) {
     wait_until("the schema is the same everywhere", || {
         nodes.iter().all(|node| {
             let mut changes = cluster.nodes[*node].model.changes();
             changes.sort();
-            changes == wanted
+            changes == expected
         })
     })
     .await;
@@ -61,7 +61,7 @@ fn node(cluster: &TestCluster, index: usize) -> Arc<Node> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_found_a_cluster_and_put_changes_in_one_order() {
+async fn three_nodes_form_cluster_and_agree_on_change_order() {
     let cluster = TestCluster::started(3).await;
     cluster.leader().await;
     let mut tasks = tokio::task::JoinSet::new();
@@ -69,19 +69,21 @@ async fn three_nodes_found_a_cluster_and_put_changes_in_one_order() {
         let node = node(&cluster, index);
         tasks.spawn(async move {
             for number in 0..10 {
-                create(&node, &format!("d{index}{number}")).await.unwrap();
+                create_database(&node, &format!("d{index}{number}"))
+                    .await
+                    .unwrap();
             }
         });
     }
     tasks.join_all().await;
-    let mut wanted: Vec<String> = (0..3)
+    let mut expected: Vec<String> = (0..3)
         .flat_map(|index| (0..10).map(move |number| format!("d{index}{number}")))
         .collect();
-    wanted.sort();
-    same_everywhere(&cluster, &[0, 1, 2], &wanted).await;
+    expected.sort();
+    wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
     // A rejected change is rejected on every node.
     assert_eq!(
-        create(&node(&cluster, 1), "d00").await.unwrap(),
+        create_database(&node(&cluster, 1), "d00").await.unwrap(),
         ErrorCode::SchemaRefused.text()
     );
     let index = read_index::read_index(&node(&cluster, 2)).await.unwrap();
@@ -99,26 +101,26 @@ async fn three_nodes_found_a_cluster_and_put_changes_in_one_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_found_it_and_the_third_joins_under_an_id_of_its_own() {
+async fn late_third_node_joins_with_new_raft_id() {
     let mut cluster = TestCluster::new(3);
     for index in [2, 0] {
         cluster.nodes[index].start_database().await;
         cluster.nodes[index].start_replicator().await;
     }
     cluster.leader().await;
-    create(&node(&cluster, 0), "early").await.unwrap();
+    create_database(&node(&cluster, 0), "early").await.unwrap();
     cluster.nodes[1].start_database().await;
     cluster.nodes[1].start_replicator().await;
-    same_everywhere(&cluster, &[0, 1, 2], &["early".into()]).await;
+    wait_for_schema(&cluster, &[0, 1, 2], &["early".into()]).await;
     wait_until("the third is a voter", || {
         let view = node(&cluster, 0).raft.view.borrow().clone();
         let third = &cluster.nodes[1].config.cluster.cluster_addr;
         let voters = view.members.iter().filter(|member| member.voter);
-        let mut of_third = view
+        let mut third_members = view
             .members
             .iter()
             .filter(|member| member.cluster_addr == *third);
-        voters.count() == 3 && of_third.all(|member| member.voter) && view.members.len() == 3
+        voters.count() == 3 && third_members.all(|member| member.voter) && view.members.len() == 3
     })
     .await;
     assert_ne!(
@@ -128,17 +130,23 @@ async fn two_found_it_and_the_third_joins_under_an_id_of_its_own() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_dies_is_replaced_and_comes_back() {
+async fn killed_leader_is_replaced_and_rejoins() {
     let mut cluster = TestCluster::started(3).await;
     let leader = cluster.leader().await;
     let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
-    create(&node(&cluster, others[0]), "a").await.unwrap();
+    create_database(&node(&cluster, others[0]), "a")
+        .await
+        .unwrap();
     cluster.nodes[leader].kill_replicator().await;
-    create(&node(&cluster, others[0]), "b").await.unwrap();
-    create(&node(&cluster, others[1]), "c").await.unwrap();
+    create_database(&node(&cluster, others[0]), "b")
+        .await
+        .unwrap();
+    create_database(&node(&cluster, others[1]), "c")
+        .await
+        .unwrap();
     cluster.nodes[leader].start_replicator().await;
-    let wanted = ["a", "b", "c"].map(str::to_string);
-    same_everywhere(&cluster, &[0, 1, 2], &wanted).await;
+    let expected = ["a", "b", "c"].map(str::to_string);
+    wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
     let id = node(&cluster, leader).raft.view.borrow().raft_id;
     let members = node(&cluster, others[0]).raft.view.borrow().members.clone();
     assert!(
@@ -148,77 +156,87 @@ async fn a_leader_that_dies_is_replaced_and_comes_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_majority_nothing_is_decided_and_it_is_said_why() {
+async fn proposal_without_majority_fails_with_reason() {
     let mut cluster = TestCluster::started(3).await;
     let leader = cluster.leader().await;
-    let rest: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
-    create(&node(&cluster, leader), "a").await.unwrap();
-    same_everywhere(&cluster, &[0, 1, 2], &["a".into()]).await;
+    let followers: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
+    create_database(&node(&cluster, leader), "a").await.unwrap();
+    wait_for_schema(&cluster, &[0, 1, 2], &["a".into()]).await;
     cluster.nodes[leader].kill_replicator().await;
-    cluster.nodes[rest[0]].kill_replicator().await;
-    let alone = node(&cluster, rest[1]);
+    cluster.nodes[followers[0]].kill_replicator().await;
+    let survivor = node(&cluster, followers[1]);
     wait_until("it knows no leader", || {
-        alone.raft.view.borrow().leader == 0
+        survivor.raft.view.borrow().leader == 0
     })
     .await;
-    let began = std::time::Instant::now();
-    let told = create(&alone, "b").await.unwrap_err();
-    assert!(began.elapsed() < Duration::from_secs(12));
-    assert_eq!(told.code, ErrorCode::NoLeader, "{told}");
-    assert!(told.message.contains("1 of 3 members responds"), "{told}");
-    assert!(read_index::read_index(&alone).await.is_err());
-    cluster.nodes[rest[0]].start_replicator().await;
+    let started_at = std::time::Instant::now();
+    let error = create_database(&survivor, "b").await.unwrap_err();
+    assert!(started_at.elapsed() < Duration::from_secs(12));
+    assert_eq!(error.code, ErrorCode::NoLeader, "{error}");
+    assert!(error.message.contains("1 of 3 members responds"), "{error}");
+    assert!(read_index::read_index(&survivor).await.is_err());
+    cluster.nodes[followers[0]].start_replicator().await;
     wait_until("there is one again", || {
-        alone.raft.view.borrow().leader != 0
+        survivor.raft.view.borrow().leader != 0
     })
     .await;
-    create(&alone, "c").await.unwrap();
+    create_database(&survivor, "c").await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_raft_disk_that_was_lost_comes_back_as_a_new_member() {
+async fn node_with_lost_raft_disk_rejoins_as_new_member() {
     let mut cluster = TestCluster::started(3).await;
     let leader = cluster.leader().await;
     let lost = (leader + 1) % 3;
-    create(&node(&cluster, leader), "a").await.unwrap();
-    same_everywhere(&cluster, &[0, 1, 2], &["a".into()]).await;
-    let before = node(&cluster, lost).raft.view.borrow().raft_id;
+    create_database(&node(&cluster, leader), "a").await.unwrap();
+    wait_for_schema(&cluster, &[0, 1, 2], &["a".into()]).await;
+    let old_raft_id = node(&cluster, lost).raft.view.borrow().raft_id;
     cluster.nodes[lost].kill_replicator().await;
     cluster.lose_replicator_disk(lost).await;
-    create(&node(&cluster, leader), "b").await.unwrap();
+    create_database(&node(&cluster, leader), "b").await.unwrap();
     cluster.nodes[lost].start_replicator().await;
-    let wanted = ["a", "b"].map(str::to_string);
-    same_everywhere(&cluster, &[0, 1, 2], &wanted).await;
+    let expected = ["a", "b"].map(str::to_string);
+    wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
     wait_until("the new id has replaced the old one", || {
         let view = node(&cluster, leader).raft.view.borrow().clone();
-        let now = node(&cluster, lost).raft.view.borrow().raft_id;
+        let new_raft_id = node(&cluster, lost).raft.view.borrow().raft_id;
         let is_voter = view
             .members
             .iter()
-            .any(|member| member.raft_id == now && member.voter);
-        is_voter && view.members.iter().all(|member| member.raft_id != before)
+            .any(|member| member.raft_id == new_raft_id && member.voter);
+        is_voter
+            && view
+                .members
+                .iter()
+                .all(|member| member.raft_id != old_raft_id)
     })
     .await;
 }
 
 /// The corrupt part of the log may have contained votes.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_raft_log_that_is_damaged_comes_back_as_a_new_member() {
+async fn node_with_corrupt_raft_log_rejoins_as_new_member() {
     let mut cluster = TestCluster::started(3).await;
     let leader = cluster.leader().await;
-    let damaged = (leader + 1) % 3;
+    let victim = (leader + 1) % 3;
     let names: Vec<String> = (0..9).map(|number| format!("d{number}")).collect();
     for name in &names {
-        create(&node(&cluster, leader), name).await.unwrap();
+        create_database(&node(&cluster, leader), name)
+            .await
+            .unwrap();
     }
-    same_everywhere(&cluster, &[0, 1, 2], &names).await;
-    let before = node(&cluster, damaged).raft.view.borrow().raft_id;
-    cluster.nodes[damaged].kill_replicator().await;
-    let log = cluster.home(damaged).join("replicator/raft/log");
+    wait_for_schema(&cluster, &[0, 1, 2], &names).await;
+    let old_raft_id = node(&cluster, victim).raft.view.borrow().raft_id;
+    cluster.nodes[victim].kill_replicator().await;
+    let raft_log_dir = cluster.home(victim).join("replicator/raft/log");
     wait_until("the Raft log file is corrupted", || {
-        let files = std::fs::read_dir(&log).unwrap().flatten();
-        let mut logs = files.filter(|file| file.path().extension().is_some_and(|it| it == "log"));
-        let Some(file) = logs.next() else {
+        let files = std::fs::read_dir(&raft_log_dir).unwrap().flatten();
+        let mut log_files = files.filter(|file| {
+            file.path()
+                .extension()
+                .is_some_and(|extension| extension == "log")
+        });
+        let Some(file) = log_files.next() else {
             return false;
         };
         let mut bytes = std::fs::read(file.path()).unwrap();
@@ -227,14 +245,14 @@ async fn a_raft_log_that_is_damaged_comes_back_as_a_new_member() {
         std::fs::write(file.path(), bytes).is_ok()
     })
     .await;
-    cluster.nodes[damaged].start_replicator().await;
-    create(&node(&cluster, damaged), "e").await.unwrap();
-    let now = node(&cluster, damaged).raft.view.borrow().raft_id;
-    assert_ne!(now, before);
+    cluster.nodes[victim].start_replicator().await;
+    create_database(&node(&cluster, victim), "e").await.unwrap();
+    let new_raft_id = node(&cluster, victim).raft.view.borrow().raft_id;
+    assert_ne!(new_raft_id, old_raft_id);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_that_was_wiped_is_filled_by_a_snapshot() {
+async fn wiped_database_is_restored_from_snapshot() {
     let mut cluster = TestCluster::new(3);
     for node in &mut cluster.nodes {
         node.config.cluster.raft_snapshot_threshold = 20;
@@ -246,17 +264,17 @@ async fn a_database_that_was_wiped_is_filled_by_a_snapshot() {
     let leader = cluster.leader().await;
     let lost = (leader + 1) % 3;
     for number in 0..30 {
-        create(&node(&cluster, leader), &format!("d{number:02}"))
+        create_database(&node(&cluster, leader), &format!("d{number:02}"))
             .await
             .unwrap();
     }
-    let wanted: Vec<String> = (0..30).map(|number| format!("d{number:02}")).collect();
-    same_everywhere(&cluster, &[0, 1, 2], &wanted).await;
+    let expected: Vec<String> = (0..30).map(|number| format!("d{number:02}")).collect();
+    wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
     cluster.nodes[lost].kill_replicator().await;
     cluster.lose_replicator_disk(lost).await;
     cluster.nodes[lost].model.wipe();
     cluster.nodes[lost].start_replicator().await;
-    same_everywhere(&cluster, &[0, 1, 2], &wanted).await;
+    wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
     wait_until("it belongs to the cluster", || {
         !node(&cluster, lost).cluster_id().is_empty()
     })
@@ -264,7 +282,7 @@ async fn a_database_that_was_wiped_is_filled_by_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_nodes_with_one_id_refuse_each_other_by_name() {
+async fn nodes_with_duplicate_id_reject_each_other() {
     let mut cluster = TestCluster::new(2);
     cluster.nodes[1].config.cluster.node_id = 1;
     cluster.nodes[1].model.node_id = 1;
@@ -277,7 +295,7 @@ async fn two_nodes_with_one_id_refuse_each_other_by_name() {
         let other = &cluster.nodes[1 - index].config.cluster.cluster_addr;
         let node = node(&cluster, index);
         wait_until("it is refused", || {
-            let reason = node.directory.blocked(other).unwrap_or_default();
+            let reason = node.directory.block_reason(other).unwrap_or_default();
             reason.contains("node_id 1") && reason.contains(other.as_str())
         })
         .await;
@@ -286,7 +304,7 @@ async fn two_nodes_with_one_id_refuse_each_other_by_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_nodes_with_one_id_a_third_one_refuses_the_second() {
+async fn third_node_rejects_duplicate_node_id() {
     let mut cluster = TestCluster::new(3);
     cluster.nodes[2].config.cluster.node_id = 2;
     cluster.nodes[2].model.node_id = 2;
@@ -298,10 +316,10 @@ async fn of_two_nodes_with_one_id_a_third_one_refuses_the_second() {
     let addresses = [1, 2].map(|index| cluster.nodes[index].config.cluster.cluster_addr.clone());
     wait_until("one of them is refused", || {
         let reasons = addresses.iter();
-        let mut reasons = reasons.filter_map(|address| first.directory.blocked(address));
+        let mut reasons = reasons.filter_map(|address| first.directory.block_reason(address));
         reasons.any(|reason| {
-            let names = |address: &String| reason.contains(address.as_str());
-            reason.contains("node_id 2") && addresses.iter().all(names)
+            let is_named = |address: &String| reason.contains(address.as_str());
+            reason.contains("node_id 2") && addresses.iter().all(is_named)
         })
     })
     .await;
@@ -310,29 +328,29 @@ async fn of_two_nodes_with_one_id_a_third_one_refuses_the_second() {
 /// Asks a replicator to change the members, and retries until it accepts.
 async fn change_members(node: &Arc<Node>, request: ChangeMembersRequest) {
     let service = ReplicatorService { node: node.clone() };
-    let began = std::time::Instant::now();
+    let started_at = std::time::Instant::now();
     while let Err(error) = service.change_members(Request::new(request.clone())).await {
-        assert!(began.elapsed() < Duration::from_secs(30), "{error}");
+        assert!(started_at.elapsed() < Duration::from_secs(30), "{error}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
 /// In a cluster of two, neither node can do anything alone.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_address_has_changed_stays_a_member_by_one_command() {
+async fn readding_moved_node_keeps_its_membership() {
     for count in [2, 3] {
         let mut cluster = TestCluster::started(count).await;
         let leader = cluster.leader().await;
         let moved = (leader + 1) % count;
-        create(&node(&cluster, leader), "a").await.unwrap();
+        create_database(&node(&cluster, leader), "a").await.unwrap();
         let all: Vec<usize> = (0..count).collect();
-        same_everywhere(&cluster, &all, &["a".into()]).await;
-        let before = node(&cluster, moved).raft.view.borrow().raft_id;
+        wait_for_schema(&cluster, &all, &["a".into()]).await;
+        let old_raft_id = node(&cluster, moved).raft.view.borrow().raft_id;
         cluster.nodes[moved].kill_replicator().await;
         cluster.nodes[moved].stop_database().await;
         let address = free_address();
-        let own = &mut cluster.nodes[moved].config.cluster.cluster_addr;
-        let old = std::mem::replace(own, address.clone());
+        let configured_address = &mut cluster.nodes[moved].config.cluster.cluster_addr;
+        let old_address = std::mem::replace(configured_address, address.clone());
         cluster.nodes[moved].start_database().await;
         cluster.nodes[moved].start_replicator().await;
         let added = ListedMember {
@@ -344,31 +362,34 @@ async fn a_node_whose_address_has_changed_stays_a_member_by_one_command() {
             ..ChangeMembersRequest::default()
         };
         // In a cluster of two, the other node has no peer to ask.
-        let asked = if count == 2 { moved } else { leader };
-        change_members(&node(&cluster, asked), add).await;
+        let coordinator = if count == 2 { moved } else { leader };
+        change_members(&node(&cluster, coordinator), add).await;
         wait_until("it is a voter at its new address alone", || {
             let members = node(&cluster, leader).raft.view.borrow().members.clone();
             let is_moved = |member: &Member| {
-                member.raft_id == before && member.cluster_addr == address && member.voter
+                member.raft_id == old_raft_id && member.cluster_addr == address && member.voter
             };
-            members.iter().any(is_moved) && members.iter().all(|member| member.cluster_addr != old)
+            members.iter().any(is_moved)
+                && members
+                    .iter()
+                    .all(|member| member.cluster_addr != old_address)
         })
         .await;
-        create(&node(&cluster, moved), "b").await.unwrap();
-        let wanted = ["a", "b"].map(str::to_string);
-        same_everywhere(&cluster, &all, &wanted).await;
+        create_database(&node(&cluster, moved), "b").await.unwrap();
+        let expected = ["a", "b"].map(str::to_string);
+        wait_for_schema(&cluster, &all, &expected).await;
     }
 }
 
 /// With latencies as between continents.
 #[tokio::test(flavor = "multi_thread")]
-async fn changes_are_answered_over_links_that_are_slow() {
+async fn changes_commit_over_high_latency_links() {
     let mut cluster = TestCluster::new(3);
     for node in &mut cluster.nodes {
-        let usual = Cluster::default();
-        node.config.cluster.raft_heartbeat_interval_ms = usual.raft_heartbeat_interval_ms;
-        node.config.cluster.raft_election_timeout_ms = usual.raft_election_timeout_ms;
-        node.sockets = Arc::new(Slow(Duration::from_millis(150)));
+        let defaults = Cluster::default();
+        node.config.cluster.raft_heartbeat_interval_ms = defaults.raft_heartbeat_interval_ms;
+        node.config.cluster.raft_election_timeout_ms = defaults.raft_election_timeout_ms;
+        node.sockets = Arc::new(SlowSockets(Duration::from_millis(150)));
     }
     for node in &mut cluster.nodes {
         node.start_database().await;
@@ -376,29 +397,32 @@ async fn changes_are_answered_over_links_that_are_slow() {
     }
     cluster.leader().await;
     for name in ["a", "b", "c"] {
-        let began = std::time::Instant::now();
-        create(&node(&cluster, 1), name).await.unwrap();
+        let started_at = std::time::Instant::now();
+        create_database(&node(&cluster, 1), name).await.unwrap();
         assert!(
-            began.elapsed() < Duration::from_secs(8),
+            started_at.elapsed() < Duration::from_secs(8),
             "{:?}",
-            began.elapsed()
+            started_at.elapsed()
         );
     }
-    same_everywhere(&cluster, &[0, 1, 2], &["a", "b", "c"].map(str::to_string)).await;
+    wait_for_schema(&cluster, &[0, 1, 2], &["a", "b", "c"].map(str::to_string)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_still_gets_entries_does_nothing_that_only_one_does() {
+async fn lagging_leader_loses_continuous_query_lease() {
     let cluster = TestCluster::started(3).await;
     let leader = cluster.leader().await;
-    let leads = |index: usize| {
+    let has_lease = |index: usize| {
         let progress = cluster.nodes[index].model.progress.lock();
         progress.role.unwrap_or_default().leads
     };
-    wait_until("a role with a lease", || leads(leader)).await;
-    let refuses = &cluster.nodes[leader].model.refuses;
-    refuses.store(503, Ordering::Relaxed);
+    wait_until("a role with a lease", || has_lease(leader)).await;
+    let reject_status = &cluster.nodes[leader].model.reject_status;
+    reject_status.store(503, Ordering::Relaxed);
     cluster.nodes[(leader + 1) % 3].model.write(10, 10);
-    wait_until("another one has it", || !leads(leader) && (0..3).any(leads)).await;
-    refuses.store(0, Ordering::Relaxed);
+    wait_until("another one has it", || {
+        !has_lease(leader) && (0..3).any(has_lease)
+    })
+    .await;
+    reject_status.store(0, Ordering::Relaxed);
 }

@@ -10,20 +10,20 @@ use proto::config::Scheme;
 use replicator::config::Config;
 use replicator::peer::connect::connect;
 use replicator::peer::tls::load;
-use replicator::sockets::Tcp;
+use replicator::sockets::TcpSockets;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 /// Creates a self-signed certificate. `openssl req -x509` also makes it a CA certificate.
 fn certificate(directory: &Path, name: &str, subject: &str) -> (String, String) {
-    let path = |end: &str| {
+    let path = |extension: &str| {
         directory
-            .join(format!("{name}.{end}"))
+            .join(format!("{name}.{extension}"))
             .display()
             .to_string()
     };
     let (certificate, key) = (path("crt"), path("key"));
-    let made = Command::new("openssl")
+    let output = Command::new("openssl")
         .args([
             "req",
             "-x509",
@@ -38,9 +38,9 @@ fn certificate(directory: &Path, name: &str, subject: &str) -> (String, String) 
         .output()
         .unwrap();
     assert!(
-        made.status.success(),
+        output.status.success(),
         "{}",
-        String::from_utf8_lossy(&made.stderr)
+        String::from_utf8_lossy(&output.stderr)
     );
     (certificate, key)
 }
@@ -55,8 +55,8 @@ fn config((certificate, key): &(String, String), ca: &str) -> Config {
 }
 
 /// Fails if `client_config` does not trust the certificate of `server_config`.
-async fn believes(node: &Config, serving: &Config) -> Result<(), String> {
-    let server = load(serving).unwrap().get().server.unwrap();
+async fn handshake(client_config: &Config, server_config: &Config) -> Result<(), String> {
+    let server = load(server_config).unwrap().get().server.unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let accepting = tokio::spawn(async move {
@@ -67,10 +67,10 @@ async fn believes(node: &Config, serving: &Config) -> Result<(), String> {
             .is_ok()
     });
     let connected = connect(
-        &Tcp,
+        &TcpSockets,
         &address,
         Scheme::Https,
-        &load(node).unwrap().get().http2,
+        &load(client_config).unwrap().get().http2,
     )
     .await;
     connected.map_err(|error| error.to_string())?;
@@ -79,42 +79,44 @@ async fn believes(node: &Config, serving: &Config) -> Result<(), String> {
 }
 
 #[tokio::test]
-async fn nodes_that_share_a_certificate_that_signs_itself_believe_each_other() {
+async fn nodes_sharing_self_signed_certificate_trust_each_other() {
     let directory = tempfile::tempdir().unwrap();
     // The certificate names another host. It is trusted because both nodes have the same one.
     let shared = certificate(directory.path(), "shared", "DNS:elsewhere");
-    let own = config(&shared, "");
-    believes(&own, &own).await.unwrap();
+    let shared_config = config(&shared, "");
+    handshake(&shared_config, &shared_config).await.unwrap();
     let other = certificate(directory.path(), "other", "IP:127.0.0.1");
-    let refused = believes(&own, &config(&other, "")).await.unwrap_err();
-    assert!(refused.contains("certificate"), "{refused}");
+    let error = handshake(&shared_config, &config(&other, ""))
+        .await
+        .unwrap_err();
+    assert!(error.contains("certificate"), "{error}");
 }
 
 #[tokio::test]
-async fn a_file_may_hold_the_certificates_of_all_nodes() {
+async fn ca_file_may_bundle_all_node_certificates() {
     let directory = tempfile::tempdir().unwrap();
     let a = certificate(directory.path(), "a", "IP:127.0.0.1");
     let b = certificate(directory.path(), "b", "IP:127.0.0.1");
-    let all = directory.path().join("all.crt");
+    let bundle = directory.path().join("all.crt");
     let texts = [&a, &b].map(|(certificate, _)| std::fs::read_to_string(certificate).unwrap());
-    std::fs::write(&all, texts.concat()).unwrap();
-    let all = all.display().to_string();
-    believes(&config(&a, &all), &config(&b, &all))
+    std::fs::write(&bundle, texts.concat()).unwrap();
+    let bundle = bundle.display().to_string();
+    handshake(&config(&a, &bundle), &config(&b, &bundle))
         .await
         .unwrap();
-    believes(&config(&b, &all), &config(&a, &all))
+    handshake(&config(&b, &bundle), &config(&a, &bundle))
         .await
         .unwrap();
-    assert!(believes(&config(&a, ""), &config(&b, "")).await.is_err());
+    assert!(handshake(&config(&a, ""), &config(&b, "")).await.is_err());
 }
 
 #[tokio::test]
-async fn files_that_cannot_be_used_are_named() {
+async fn load_error_names_unreadable_file() {
     let directory = tempfile::tempdir().unwrap();
-    let own = certificate(directory.path(), "own", "IP:127.0.0.1");
-    let told = load(&config(&own, "/nowhere/ca.crt"))
+    let key_pair = certificate(directory.path(), "own", "IP:127.0.0.1");
+    let message = load(&config(&key_pair, "/nowhere/ca.crt"))
         .err()
         .unwrap()
         .to_string();
-    assert!(told.contains("/nowhere/ca.crt"), "{told}");
+    assert!(message.contains("/nowhere/ca.crt"), "{message}");
 }

@@ -9,17 +9,17 @@ use std::sync::atomic::Ordering;
 
 use common::{TestCluster, wait_until};
 
-async fn arrives(cluster: &TestCluster, from: usize, to: usize) {
-    let own = cluster.nodes[from].model.own();
+async fn wait_until_replicated(cluster: &TestCluster, from: usize, to: usize) {
+    let expected = cluster.nodes[from].model.local_positions();
     wait_until("all entries arrive, in order and once", || {
-        cluster.stored(from, to) == own
+        cluster.stored(from, to) == expected
     })
     .await;
 }
 
-async fn acknowledged(cluster: &TestCluster, node: usize) {
+async fn wait_until_acknowledged(cluster: &TestCluster, node: usize) {
     let model = &cluster.nodes[node].model;
-    let last = model.disk.lock().last;
+    let last = model.disk.lock().last_position;
     wait_until("everything is acknowledged", || {
         model.acknowledged() == last
     })
@@ -27,16 +27,16 @@ async fn acknowledged(cluster: &TestCluster, node: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn entries_reach_all_peers_in_order_and_once() {
+async fn entries_reach_all_peers_once_in_order() {
     let cluster = TestCluster::started(3).await;
     for node in &cluster.nodes {
         node.model.write(500, 300);
     }
     for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
-        arrives(&cluster, from, to).await;
+        wait_until_replicated(&cluster, from, to).await;
     }
     for node in 0..3 {
-        acknowledged(&cluster, node).await;
+        wait_until_acknowledged(&cluster, node).await;
         let progress = cluster.nodes[node].model.progress.lock().clone();
         assert_eq!(progress.members, 3);
         assert_eq!(progress.peers.len(), 2);
@@ -48,7 +48,7 @@ async fn entries_reach_all_peers_in_order_and_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_dead_peer_misses_is_kept_and_brought_after_a_restart() {
+async fn hints_for_dead_peer_survive_restart() {
     let mut cluster = TestCluster::new(3);
     for node in [0, 1] {
         cluster.nodes[node].start_database().await;
@@ -56,38 +56,41 @@ async fn what_a_dead_peer_misses_is_kept_and_brought_after_a_restart() {
     cluster.nodes[0].start_replicator().await;
     let model = cluster.nodes[0].model.clone();
     model.write(300, 1000);
-    arrives(&cluster, 0, 1).await;
+    wait_until_replicated(&cluster, 0, 1).await;
     // Entries for the third node go to the hint log, although it never sent a heartbeat.
-    acknowledged(&cluster, 0).await;
-    let own = model.own();
+    wait_until_acknowledged(&cluster, 0).await;
+    let positions = model.local_positions();
     model.truncate(300);
     cluster.nodes[0].kill_replicator().await;
     cluster.nodes[0].start_replicator().await;
     model.write(5, 10);
-    let all: Vec<u64> = own.into_iter().chain(301..=305).collect();
-    wait_until("the second goes on", || cluster.stored(0, 1) == all).await;
+    let expected: Vec<u64> = positions.into_iter().chain(301..=305).collect();
+    wait_until("the second goes on", || cluster.stored(0, 1) == expected).await;
     cluster.nodes[2].start_database().await;
-    wait_until("the third has all of it", || cluster.stored(0, 2) == all).await;
-    assert_eq!(cluster.nodes[2].model.gaps(model.log_id()), []);
-    acknowledged(&cluster, 0).await;
-    let hinting = &cluster.nodes[0].app().node.sending.hinting;
-    assert!(hinting.written.load(Ordering::Relaxed) > 0 || model.acknowledged() == 305);
-    let feed = cluster.nodes[0]
+    wait_until("the third has all of it", || {
+        cluster.stored(0, 2) == expected
+    })
+    .await;
+    assert_eq!(cluster.nodes[2].model.gaps(model.wal_id()), []);
+    wait_until_acknowledged(&cluster, 0).await;
+    let hint_log = &cluster.nodes[0].app().node.replication.hint_log;
+    assert!(hint_log.written_count.load(Ordering::Relaxed) > 0 || model.acknowledged() == 305);
+    let queue = cluster.nodes[0]
         .app()
         .node
-        .sending
-        .feed
+        .replication
+        .queue
         .read()
         .clone()
         .unwrap();
     wait_until("no hint is kept", || {
-        feed.read(|feed| feed.hints().is_none())
+        queue.read(|queue| queue.hint_range().is_none())
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replicator_that_is_killed_again_and_again_loses_nothing() {
+async fn repeatedly_killed_replicator_loses_no_entries() {
     let mut cluster = TestCluster::new(2);
     for node in [0, 1] {
         cluster.nodes[node].start_database().await;
@@ -111,31 +114,31 @@ async fn a_replicator_that_is_killed_again_and_again_loses_nothing() {
         cluster.nodes[0].kill_replicator().await;
     }
     cluster.nodes[0].start_replicator().await;
-    let all: Vec<u64> = (1..=1200).collect();
-    wait_until("all of it is there", || cluster.stored(0, 1) == all).await;
-    let log = cluster.nodes[0].model.log_id();
-    assert_eq!(cluster.nodes[1].model.gaps(log), []);
+    let expected: Vec<u64> = (1..=1200).collect();
+    wait_until("all of it is there", || cluster.stored(0, 1) == expected).await;
+    let wal_id = cluster.nodes[0].model.wal_id();
+    assert_eq!(cluster.nodes[1].model.gaps(wal_id), []);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_that_was_wiped_gets_what_the_log_still_has() {
+async fn wiped_peer_receives_remaining_wal_entries() {
     let cluster = TestCluster::started(2).await;
     let model = cluster.nodes[0].model.clone();
     model.write(100, 100);
-    arrives(&cluster, 0, 1).await;
-    acknowledged(&cluster, 0).await;
+    wait_until_replicated(&cluster, 0, 1).await;
+    wait_until_acknowledged(&cluster, 0).await;
     model.truncate(40);
     cluster.nodes[1].model.wipe();
     // Nothing new is written: the heartbeat of the peer is enough.
-    let rest: Vec<u64> = (41..=100).collect();
-    wait_until("the rest comes again", || cluster.stored(0, 1) == rest).await;
-    assert_eq!(cluster.nodes[1].model.gaps(model.log_id()), [(0, 40)]);
+    let expected: Vec<u64> = (41..=100).collect();
+    wait_until("the rest comes again", || cluster.stored(0, 1) == expected).await;
+    assert_eq!(cluster.nodes[1].model.gaps(model.wal_id()), [(0, 40)]);
     let gap_end = || cluster.nodes[0].model.progress.lock().peers[0].gap_end;
     wait_until("the database is told of the gap", || gap_end() == 40).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn entries_that_the_log_has_lost_are_a_gap() {
+async fn truncated_wal_entries_become_gap() {
     let mut cluster = TestCluster::new(2);
     for node in [0, 1] {
         cluster.nodes[node].start_database().await;
@@ -144,28 +147,31 @@ async fn entries_that_the_log_has_lost_are_a_gap() {
     model.write(50, 100);
     model.truncate(30);
     cluster.nodes[0].start_replicator().await;
-    let rest: Vec<u64> = (31..=50).collect();
-    wait_until("the rest comes", || cluster.stored(0, 1) == rest).await;
-    assert_eq!(cluster.nodes[1].model.gaps(model.log_id()), [(0, 30)]);
-    acknowledged(&cluster, 0).await;
+    let expected: Vec<u64> = (31..=50).collect();
+    wait_until("the rest comes", || cluster.stored(0, 1) == expected).await;
+    assert_eq!(cluster.nodes[1].model.gaps(model.wal_id()), [(0, 30)]);
+    wait_until_acknowledged(&cluster, 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_a_peer_refuses_is_kept() {
+async fn rejected_entries_are_retained_and_resent() {
     let mut cluster = TestCluster::new(2);
     for node in [0, 1] {
         cluster.nodes[node].start_database().await;
     }
     cluster.nodes[0].start_replicator().await;
-    let refuses = cluster.nodes[1].model.refuses.clone();
+    let reject_status = cluster.nodes[1].model.reject_status.clone();
     for status in [503, 400] {
-        refuses.store(status, Ordering::Relaxed);
+        reject_status.store(status, Ordering::Relaxed);
         cluster.nodes[0].model.write(20, 100);
         let requests = cluster.nodes[1].model.requests.clone();
-        let before = requests.load(Ordering::Relaxed);
-        wait_until("it is asked", || requests.load(Ordering::Relaxed) > before).await;
-        acknowledged(&cluster, 0).await;
-        refuses.store(0, Ordering::Relaxed);
-        arrives(&cluster, 0, 1).await;
+        let previous_count = requests.load(Ordering::Relaxed);
+        wait_until("it is asked", || {
+            requests.load(Ordering::Relaxed) > previous_count
+        })
+        .await;
+        wait_until_acknowledged(&cluster, 0).await;
+        reject_status.store(0, Ordering::Relaxed);
+        wait_until_replicated(&cluster, 0, 1).await;
     }
 }

@@ -6,38 +6,38 @@ use std::path::PathBuf;
 /// (`target/release/hyperbytedb`).
 #[must_use]
 pub fn hyperbytedb() -> PathBuf {
-    named("hyperbytedb", "HYPERBYTEDB_BIN")
+    locate("hyperbytedb", "HYPERBYTEDB_BIN")
 }
 
 /// The replicator: `HYPERBYTEDB_REPLICATOR_BIN` if set, otherwise that of the same build.
 #[must_use]
 pub fn replicator() -> PathBuf {
-    named("hyperbytedb-replicator", "HYPERBYTEDB_REPLICATOR_BIN")
+    locate("hyperbytedb-replicator", "HYPERBYTEDB_REPLICATOR_BIN")
 }
 
-fn named(name: &str, variable: &str) -> PathBuf {
-    if let Some(given) = std::env::var_os(variable) {
-        let given = PathBuf::from(given);
+fn locate(name: &str, variable: &str) -> PathBuf {
+    if let Some(path) = std::env::var_os(variable) {
+        let path = PathBuf::from(path);
         assert!(
-            given.is_file(),
+            path.is_file(),
             "{variable} names {}, which is not a file",
-            given.display()
+            path.display()
         );
-        return given;
+        return path;
     }
-    let built = profile_directory().join(name);
+    let built_path = profile_directory().join(name);
     assert!(
-        built.is_file(),
+        built_path.is_file(),
         "{} does not exist: build it first (cargo build --release), or set {variable}",
-        built.display()
+        built_path.display()
     );
-    built
+    built_path
 }
 
 /// The `target/release` directory that contains this test executable (`…/release/deps/NAME`).
 fn profile_directory() -> PathBuf {
-    let test = std::env::current_exe().expect("the path of the test executable");
-    let deps = test
+    let test_executable = std::env::current_exe().expect("the path of the test executable");
+    let deps = test_executable
         .parent()
         .expect("a directory around the test executable");
     deps.parent().unwrap_or(deps).to_path_buf()

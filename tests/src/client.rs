@@ -13,7 +13,7 @@ use ureq::{Agent, AsSendBody};
 /// Longer than any timeout of the server.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The largest response that is read.
-const REPLY_BYTES_MAX: u64 = 1 << 30;
+const MAX_REPLY_BYTES: u64 = 1 << 30;
 
 /// Reuses its connections.
 #[derive(Debug, Clone)]
@@ -74,7 +74,7 @@ impl Client {
         let response = self.agent.run(request.body(body)?)?;
         let (parts, body) = response.into_parts();
         let mut bytes = Vec::new();
-        let reader = body.into_with_config().limit(REPLY_BYTES_MAX).reader();
+        let reader = body.into_with_config().limit(MAX_REPLY_BYTES).reader();
         { reader }.read_to_end(&mut bytes)?;
         Ok(Reply {
             status: parts.status.as_u16(),
@@ -145,7 +145,7 @@ impl Client {
 
     /// The error of a statement; panics if it succeeds.
     #[must_use]
-    pub fn refusal(&self, database: &str, statement: &str) -> String {
+    pub fn query_error(&self, database: &str, statement: &str) -> String {
         let reply = self.try_query(database, statement);
         let document = reply
             .unwrap_or_else(|error| panic!("{statement}: {error}"))

@@ -7,12 +7,12 @@ use crate::{Sandbox, tools};
 
 /// The wall clock of all processes of one sandbox.
 #[derive(Debug)]
-pub struct Clock(PathBuf);
+pub struct FakeClock(PathBuf);
 
-impl Clock {
+impl FakeClock {
     /// Gives processes that start from now on a clock of their own, which initially shows the true time.
     #[must_use]
-    pub fn of(sandbox: &mut Sandbox) -> Self {
+    pub fn install(sandbox: &mut Sandbox) -> Self {
         let clock = Self(sandbox.path().join("clock"));
         clock.set(0);
         sandbox.launcher.extend([

@@ -15,27 +15,27 @@ use crate::tools::free_address;
 use crate::{Client, Node, Sandbox, binary, wait};
 
 /// The time within which all nodes must agree again after a fault.
-pub const HEAL: Duration = Duration::from_secs(60);
+pub const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The directories of a node.
-pub const DISK: [&str; 4] = ["data", "wal", "meta", "replicator"];
+pub const STATE_DIRS: [&str; 4] = ["data", "wal", "meta", "replicator"];
 
 /// Deletes directories of a stopped node.
-pub fn wipe(sandbox: &Path, parts: &[&str]) {
-    for part in parts {
-        fs::remove_dir_all(sandbox.join(part)).expect("a directory that can be removed");
+pub fn wipe(sandbox: &Path, directories: &[&str]) {
+    for directory in directories {
+        fs::remove_dir_all(sandbox.join(directory)).expect("a directory that can be removed");
     }
 }
 
 /// Nodes of a cluster. Running processes are killed on drop.
 #[derive(Debug)]
 pub struct Cluster {
-    pub nodes: Vec<Member>,
+    pub nodes: Vec<ClusterNode>,
 }
 
 /// One node of a cluster.
 #[derive(Debug)]
-pub struct Member {
+pub struct ClusterNode {
     pub sandbox: Sandbox,
     /// `None` while the database is stopped.
     pub database: Option<Node>,
@@ -51,7 +51,7 @@ impl Cluster {
     #[must_use]
     pub fn new(count: usize) -> Self {
         let addresses = (0..count).map(|_| (free_address(), free_address()));
-        Self::at(&addresses.collect::<Vec<_>>())
+        Self::from_addresses(&addresses.collect::<Vec<_>>())
     }
 
     /// Configures nodes without starting them, each on its own host.
@@ -61,7 +61,7 @@ impl Cluster {
             let ip = network.address(host);
             (format!("{ip}:8086"), format!("{ip}:8087"))
         });
-        let mut cluster = Self::at(&addresses.collect::<Vec<_>>());
+        let mut cluster = Self::from_addresses(&addresses.collect::<Vec<_>>());
         for (host, node) in cluster.nodes.iter_mut().enumerate() {
             node.sandbox.launcher = network.launcher(host);
         }
@@ -69,7 +69,7 @@ impl Cluster {
     }
 
     /// Configures nodes with the given addresses of databases and replicators.
-    fn at(addresses: &[(String, String)]) -> Self {
+    fn from_addresses(addresses: &[(String, String)]) -> Self {
         let nodes = addresses.iter().map(|(address, replicator_address)| {
             let others = addresses.iter().map(|(other, _)| other.as_str());
             let peers: Vec<&str> = others.filter(|other| other != address).collect();
@@ -78,18 +78,18 @@ impl Cluster {
                 .with("server", "bind_address", &format!("\"{ip}\""))
                 .with("server", "port", port);
             let path = sandbox.path().to_path_buf();
-            let text = |value: &str| format!("\"{value}\"");
+            let quote = |value: &str| format!("\"{value}\"");
             for (key, value) in [
                 ("enabled", "true".to_string()),
-                ("cluster_addr", text(address)),
-                ("replicator_addr", text(replicator_address)),
-                ("peers", text(&peers.join(", "))),
+                ("cluster_addr", quote(address)),
+                ("replicator_addr", quote(replicator_address)),
+                ("peers", quote(&peers.join(", "))),
                 ("socket_dir", quoted(&path.join("run"))),
                 ("replicator_dir", quoted(&path.join("replicator"))),
             ] {
                 sandbox.set("cluster", key, &value);
             }
-            Member {
+            ClusterNode {
                 sandbox,
                 database: None,
                 replicator: None,
@@ -109,12 +109,12 @@ impl Cluster {
     /// Starts a cluster and waits for a leader.
     #[must_use]
     pub fn start(count: usize) -> Self {
-        Self::new(count).started()
+        Self::new(count).start_all()
     }
 
     /// Starts all nodes and waits for a leader.
     #[must_use]
-    pub fn started(mut self) -> Self {
+    pub fn start_all(mut self) -> Self {
         for node in &mut self.nodes {
             node.start();
         }
@@ -130,12 +130,12 @@ impl Cluster {
     }
 
     /// Enables TLS and a shared secret on all nodes.
-    pub fn secure(&mut self, shared: &SelfSigned) {
+    pub fn enable_tls(&mut self, certificate: &SelfSigned) {
         for (section, key, value) in [
             ("server", "tls_enabled", "true".to_string()),
-            ("server", "tls_cert_path", quoted(&shared.certificate)),
-            ("server", "tls_key_path", quoted(&shared.key)),
-            ("cluster", "tls_ca_path", quoted(&shared.certificate)),
+            ("server", "tls_cert_path", quoted(&certificate.certificate)),
+            ("server", "tls_key_path", quoted(&certificate.key)),
+            ("cluster", "tls_ca_path", quoted(&certificate.certificate)),
             ("cluster", "secret", "\"what-all-nodes-share\"".to_string()),
         ] {
             self.set(section, key, &value);
@@ -144,8 +144,8 @@ impl Cluster {
 
     /// The client of a node.
     #[must_use]
-    pub fn client(&self, at: usize) -> &Client {
-        self.nodes[at].client()
+    pub fn client(&self, index: usize) -> &Client {
+        self.nodes[index].client()
     }
 
     /// The URLs of the databases for clients.
@@ -158,9 +158,9 @@ impl Cluster {
     }
 
     /// Executes a schema change on a node, and retries while there is no leader.
-    pub fn change(&self, at: usize, database: &str, statement: &str) {
-        wait::until(statement, HEAL, || {
-            let reply = self.client(at).try_query(database, statement).ok()?;
+    pub fn change_schema(&self, index: usize, database: &str, statement: &str) {
+        wait::until(statement, RECOVERY_TIMEOUT, || {
+            let reply = self.client(index).try_query(database, statement).ok()?;
             let is_done = reply.status == 200 && !reply.text().contains("error");
             assert!(is_done || reply.status == 503, "{}", reply.text());
             is_done.then_some(())
@@ -170,80 +170,82 @@ impl Cluster {
     /// The index of the leader, as the other nodes see it.
     #[must_use]
     pub fn leader(&self) -> usize {
-        wait::until("all nodes know one leader", HEAL, || {
-            let running = self.nodes.iter().filter(|node| node.runs());
-            let told: Option<Vec<u64>> = running.map(Member::leader).collect();
-            let told = told.filter(|told| told.windows(2).all(|pair| pair[0] == pair[1]))?;
-            usize::try_from(told.first()?.checked_sub(1)?).ok()
+        wait::until("all nodes know one leader", RECOVERY_TIMEOUT, || {
+            let running = self.nodes.iter().filter(|node| node.is_running());
+            let leader_ids: Option<Vec<u64>> = running.map(ClusterNode::leader).collect();
+            let leader_ids = leader_ids
+                .filter(|leader_ids| leader_ids.windows(2).all(|pair| pair[0] == pair[1]))?;
+            usize::try_from(leader_ids.first()?.checked_sub(1)?).ok()
         })
     }
 
     /// Creates a database through a node.
-    pub fn create_database_at(&self, at: usize, name: &str) {
-        self.change(at, "", &format!("CREATE DATABASE {name}"));
+    pub fn create_database_at(&self, index: usize, name: &str) {
+        self.change_schema(index, "", &format!("CREATE DATABASE {name}"));
     }
 
     /// Creates a database and waits until all running nodes have it.
     pub fn create_database(&self, name: &str) {
         self.client(0).run(&format!("CREATE DATABASE {name}"));
-        self.wait_alike("", "SHOW DATABASES", |answer| {
-            answer.to_string().contains(&format!("\"{name}\""))
+        self.wait_converged("", "SHOW DATABASES", |response| {
+            response.to_string().contains(&format!("\"{name}\""))
         });
     }
 
     /// Panics unless each running node answers `query` with all of these numbers in the second column.
-    pub fn assert_holds(&self, database: &str, query: &str, numbers: &BTreeSet<u64>) {
+    pub fn assert_contains(&self, database: &str, query: &str, numbers: &BTreeSet<u64>) {
         for node in self.nodes.iter().filter(|node| node.database.is_some()) {
             let rows = node.client().rows(database, query);
-            let found = rows.iter().filter_map(|row| row[1].as_u64());
-            let found: BTreeSet<u64> = found.collect();
-            let lost: Vec<&u64> = numbers.difference(&found).collect();
+            let actual = rows.iter().filter_map(|row| row[1].as_u64());
+            let actual: BTreeSet<u64> = actual.collect();
+            let lost: Vec<&u64> = numbers.difference(&actual).collect();
             assert!(lost.is_empty(), "{} has lost {lost:?}", node.address);
         }
     }
 
     /// Waits until every running node knows a leader and has the data of the others.
     pub fn wait_for_leader(&self) {
-        wait::until("a leader is known everywhere", HEAL, || {
-            let mut running = self.nodes.iter().filter(|node| node.runs());
-            let is_ready = |node: &Member| node.leader().is_some() && !node.is_syncing();
+        wait::until("a leader is known everywhere", RECOVERY_TIMEOUT, || {
+            let mut running = self.nodes.iter().filter(|node| node.is_running());
+            let is_ready = |node: &ClusterNode| node.leader().is_some() && !node.is_syncing();
             running.all(is_ready).then_some(())
         });
     }
 
     /// Waits until a node reports that all others have the same data, as an operator would.
-    pub fn wait_equal(&self, at: usize) {
-        let sandbox = &self.nodes[at].sandbox;
+    pub fn wait_in_sync(&self, index: usize) {
+        let sandbox = &self.nodes[index].sandbox;
         let config = sandbox.write_config();
-        let mut asking = sandbox.command(&["cluster", "status", "--wait-equal", "60", "--config"]);
-        asking.arg(config);
-        let shown = asking.output().expect("the command");
-        let told = String::from_utf8_lossy(&shown.stderr);
-        assert!(shown.status.success(), "{told}");
+        let mut command = sandbox.command(&["cluster", "status", "--wait-equal", "60", "--config"]);
+        command.arg(config);
+        let output = command.output().expect("the command");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{stderr}");
     }
 
     /// Waits until all running nodes return the same response to a query, and the predicate accepts it.
-    pub fn wait_alike(&self, database: &str, query: &str, wanted: impl Fn(&Value) -> bool) {
-        let mut last = Vec::new();
-        let alike = wait::within(HEAL, || {
+    pub fn wait_converged(&self, database: &str, query: &str, predicate: impl Fn(&Value) -> bool) {
+        let mut responses = Vec::new();
+        let converged = wait::within(RECOVERY_TIMEOUT, || {
             let running = self.nodes.iter().filter(|node| node.database.is_some());
-            last = running
+            responses = running
                 .map(|node| {
                     let reply = node.client().try_query(database, query);
                     let reply = reply.unwrap_or_else(|error| panic!("{query}: {error}"));
                     (reply.status, reply.json())
                 })
                 .collect();
-            let is_alike = last.windows(2).all(|pair| pair[0] == pair[1]);
+            let all_equal = responses.windows(2).all(|pair| pair[0] == pair[1]);
             // A node that is still syncing responds with an error.
-            let is_answer = |(status, answer): &(u16, Value)| *status == 200 && wanted(answer);
-            (is_alike && last.first().is_some_and(is_answer)).then_some(())
+            let is_accepted =
+                |(status, response): &(u16, Value)| *status == 200 && predicate(response);
+            (all_equal && responses.first().is_some_and(is_accepted)).then_some(())
         });
-        assert!(alike.is_some(), "{query}: {last:#?}");
+        assert!(converged.is_some(), "{query}: {responses:#?}");
     }
 }
 
-impl Member {
+impl ClusterNode {
     /// Starts both processes.
     pub fn start(&mut self) {
         self.start_database();
@@ -268,7 +270,7 @@ impl Member {
             .expect("the log file");
         let child = self
             .sandbox
-            .command_of(
+            .command_for(
                 &binary::replicator(),
                 &["--config", &config.to_string_lossy()],
             )
@@ -306,7 +308,7 @@ impl Member {
 
     /// Returns true if both processes are running.
     #[must_use]
-    pub fn runs(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.database.is_some() && self.replicator.is_some()
     }
 
@@ -329,8 +331,8 @@ impl Member {
         let reply = self.client().send("GET", "/cluster/nodes", &[], ());
         let body: Value = reply.map_or(Value::Null, |reply| reply.json());
         let nodes = body["nodes"].as_array();
-        let own = nodes.and_then(|nodes| nodes.iter().find(|node| node["self"] == true));
-        own.is_none_or(|own| own["state"] == "syncing")
+        let local_node = nodes.and_then(|nodes| nodes.iter().find(|node| node["self"] == true));
+        local_node.is_none_or(|local_node| local_node["state"] == "syncing")
     }
 
     /// A metric of the replicator, without the common prefix of the name; `None` if the replicator does not respond.
@@ -339,9 +341,9 @@ impl Member {
         let scheme = self.sandbox.scheme();
         let client = Client::new(&format!("{scheme}://{}", self.replicator_address));
         let text = client.send("GET", "/metrics", &[], ()).ok()?.text();
-        let begin = format!("hyperbytedb_replicator_{name} ");
+        let prefix = format!("hyperbytedb_replicator_{name} ");
         let mut lines = text.lines();
-        let value = lines.find_map(|line| line.strip_prefix(&begin))?;
+        let value = lines.find_map(|line| line.strip_prefix(&prefix))?;
         value.trim().parse().ok()
     }
 
@@ -356,7 +358,7 @@ impl Member {
     }
 }
 
-impl Drop for Member {
+impl Drop for ClusterNode {
     fn drop(&mut self) {
         self.kill();
     }

@@ -14,7 +14,7 @@ const SECRET: (&str, &str) = ("CLUSTER_SECRET", "what-all-share");
 /// A way to run services.
 pub trait Services {
     /// Starts over without any state, with the variables of a profile in `deploy/`; `""` selects none.
-    fn begin(&mut self, profile: &str);
+    fn reset(&mut self, profile: &str);
     /// Starts stopped services.
     fn start(&mut self, services: &[&str]);
     /// Stops a service as an operator would, and starts it again.
@@ -28,15 +28,15 @@ pub trait Services {
     /// Reconnects a service.
     fn connect(&self, service: &str);
     /// A command in the environment of a service, with its files and variables.
-    fn within(&self, service: &str, arguments: &[&str]) -> Command;
+    fn exec(&self, service: &str, arguments: &[&str]) -> Command;
     /// `curl` on the machine that publishes the services' ports.
     fn curl(&self) -> Command;
     /// Returns true if the health check of a service succeeds.
     fn is_healthy(&self, service: &str) -> bool;
 }
 
-fn file() -> PathBuf {
-    crate::beside("../docker-compose.yml")
+fn compose_file() -> PathBuf {
+    crate::tests_path("../docker-compose.yml")
 }
 
 /// The arguments of `docker-compose` for a profile.
@@ -44,9 +44,9 @@ fn profile_flags(profile: &str) -> Vec<String> {
     if profile.is_empty() {
         return Vec::new();
     }
-    let variables = crate::beside(&format!("../deploy/{profile}.env"));
-    let variables = variables.display().to_string();
-    ["--env-file", &variables, "--profile", profile]
+    let env_file = crate::tests_path(&format!("../deploy/{profile}.env"));
+    let env_file = env_file.display().to_string();
+    ["--env-file", &env_file, "--profile", profile]
         .map(str::to_string)
         .to_vec()
 }

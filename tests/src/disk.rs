@@ -6,12 +6,12 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::node::files_below;
+use crate::node::find_files;
 
 /// A mounted tmpfs, unmounted on drop.
 #[derive(Debug)]
 pub struct SmallDisk {
-    place: PathBuf,
+    mount_point: PathBuf,
 }
 
 impl SmallDisk {
@@ -19,16 +19,16 @@ impl SmallDisk {
     ///
     /// # Errors
     /// When it cannot be mounted, which needs root and is forbidden in some containers.
-    pub fn mount(place: &Path, mib: u32) -> Result<Self, String> {
-        std::fs::create_dir_all(place).map_err(|error| error.to_string())?;
+    pub fn mount(mount_point: &Path, mib: u32) -> Result<Self, String> {
+        std::fs::create_dir_all(mount_point).map_err(|error| error.to_string())?;
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"])
-            .arg(place)
+            .arg(mount_point)
             .output()
             .map_err(|error| format!("mount: {error}"))?;
         if mounted.status.success() {
             Ok(Self {
-                place: place.to_path_buf(),
+                mount_point: mount_point.to_path_buf(),
             })
         } else {
             Err(String::from_utf8_lossy(&mounted.stderr).trim().to_string())
@@ -43,29 +43,32 @@ impl SmallDisk {
     }
 
     /// Frees the space used by [`SmallDisk::fill`].
-    pub fn relieve(&self) {
+    pub fn free_space(&self) {
         std::fs::remove_file(self.filler()).expect("the filler removed");
     }
 
     fn filler(&self) -> PathBuf {
-        self.place.join("filler")
+        self.mount_point.join("filler")
     }
 }
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
         // A lazy unmount, because a failed test may leave a process that still uses the disk.
-        let unmounted = Command::new("umount").arg("-l").arg(&self.place).status();
+        let unmounted = Command::new("umount")
+            .arg("-l")
+            .arg(&self.mount_point)
+            .status();
         if !unmounted.is_ok_and(|status| status.success()) {
-            eprintln!("{} is still mounted", self.place.display());
+            eprintln!("{} is still mounted", self.mount_point.display());
         }
     }
 }
 
 /// The disk space used by the files in a directory, in bytes.
 #[must_use]
-pub fn bytes_below(directory: &Path) -> u64 {
-    let files = files_below(directory, "");
+pub fn disk_usage(directory: &Path) -> u64 {
+    let files = find_files(directory, "");
     // A file may disappear in the meantime.
     let sizes = files.iter().filter_map(|file| file.metadata().ok());
     sizes.map(|metadata| metadata.blocks() * 512).sum()

@@ -7,14 +7,14 @@ use crate::{binary, tools};
 
 /// Builds `dist/` and returns its path.
 #[must_use]
-pub fn make() -> PathBuf {
-    let mut script = Command::new(crate::beside("../scripts/dist"));
+pub fn build() -> PathBuf {
+    let mut script = Command::new(crate::tests_path("../scripts/dist"));
     let programs = [
         ("HYPERBYTEDB_BIN", binary::hyperbytedb()),
         ("HYPERBYTEDB_REPLICATOR_BIN", binary::replicator()),
     ];
     tools::run(script.envs(programs));
-    crate::beside("../dist")
+    crate::tests_path("../dist")
 }
 
 /// Adds the service for the profile s3 of docker-compose.yml, as `make image-s3` does.

@@ -9,23 +9,23 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// The size of the chunks in which bytes are forwarded.
-const PIECE: usize = 16 << 10;
+const CHUNK_SIZE: usize = 16 << 10;
 
 /// The faults in one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Way {
+pub struct LinkFaults {
     /// Holds all bytes back until this is reset.
-    pub holds: bool,
+    pub blocked: bool,
     /// Delays each chunk.
     pub delay: Duration,
     /// Limits the rate in bytes per second; 0 for no limit.
     pub bytes_per_second: u64,
 }
 
-impl Way {
+impl LinkFaults {
     /// Lets nothing through.
-    pub const CUT: Self = Self {
-        holds: true,
+    pub const BLOCKED: Self = Self {
+        blocked: true,
         delay: Duration::ZERO,
         bytes_per_second: 0,
     };
@@ -42,12 +42,12 @@ impl Way {
 
 /// The faults in both directions: to the target and back.
 #[derive(Debug, Default)]
-struct Faults {
-    ways: Mutex<[Way; 2]>,
+struct ProxyState {
+    directions: Mutex<[LinkFaults; 2]>,
     changed: Condvar,
     /// Connections of an earlier generation are reset.
     generation: AtomicU64,
-    stops: AtomicBool,
+    stopping: AtomicBool,
     bytes: [AtomicU64; 2],
 }
 
@@ -55,7 +55,7 @@ struct Faults {
 #[derive(Debug)]
 pub struct FaultProxy {
     address: String,
-    faults: Arc<Faults>,
+    faults: Arc<ProxyState>,
 }
 
 impl FaultProxy {
@@ -64,11 +64,11 @@ impl FaultProxy {
     pub fn start(ip: &str, target: &str) -> Self {
         let listener = TcpListener::bind((ip, 0)).expect("an address for the proxy");
         let address = listener.local_addr().expect("its address").to_string();
-        let (faults, target) = (Arc::new(Faults::default()), target.to_string());
+        let (faults, target) = (Arc::new(ProxyState::default()), target.to_string());
         let shared = faults.clone();
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                if shared.stops.load(Ordering::SeqCst) {
+                if shared.stopping.load(Ordering::SeqCst) {
                     return;
                 }
                 // If the target is not listening, the client's connection is closed.
@@ -86,14 +86,14 @@ impl FaultProxy {
     }
 
     /// Sets the faults in both directions.
-    pub fn set(&self, toward: Way, back: Way) {
-        *lock(&self.faults.ways) = [toward, back];
+    pub fn set(&self, upstream: LinkFaults, downstream: LinkFaults) {
+        *lock(&self.faults.directions) = [upstream, downstream];
         self.faults.changed.notify_all();
     }
 
     /// Removes all faults.
     pub fn heal(&self) {
-        self.set(Way::default(), Way::default());
+        self.set(LinkFaults::default(), LinkFaults::default());
     }
 
     /// Resets all open connections.
@@ -111,10 +111,10 @@ impl FaultProxy {
 
 impl Drop for FaultProxy {
     fn drop(&mut self) {
-        self.faults.stops.store(true, Ordering::SeqCst);
+        self.faults.stopping.store(true, Ordering::SeqCst);
         self.reset();
         // Unblocks the accept loop.
-        let _ended = TcpStream::connect(&self.address);
+        let _ignored = TcpStream::connect(&self.address);
     }
 }
 
@@ -122,63 +122,69 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn forward(faults: &Arc<Faults>, client: &TcpStream, server: &TcpStream) {
+fn forward(faults: &Arc<ProxyState>, client: &TcpStream, server: &TcpStream) {
     let generation = faults.generation.load(Ordering::SeqCst);
-    for (way, from, to) in [(0, client, server), (1, server, client)] {
+    for (direction, from, to) in [(0, client, server), (1, server, client)] {
         let (Ok(from), Ok(to)) = (from.try_clone(), to.try_clone()) else {
             return;
         };
         // Disables Nagle's algorithm, so that the endpoints decide about the size of segments.
-        let _fast = to.set_nodelay(true);
+        let _ignored = to.set_nodelay(true);
         let faults = faults.clone();
         thread::spawn(move || {
-            carry(&faults, generation, way, &from, &to);
+            copy_with_faults(&faults, generation, direction, &from, &to);
             // One end is enough, since the other one follows.
-            let _ended = (from.shutdown(Shutdown::Both), to.shutdown(Shutdown::Both));
+            let _ignored = (from.shutdown(Shutdown::Both), to.shutdown(Shutdown::Both));
         });
     }
 }
 
 /// Forwards bytes in one direction until an end closes or the connection is reset.
-fn carry(faults: &Faults, generation: u64, way: usize, from: &TcpStream, to: &TcpStream) {
+fn copy_with_faults(
+    faults: &ProxyState,
+    generation: u64,
+    direction: usize,
+    from: &TcpStream,
+    to: &TcpStream,
+) {
     let (mut from, mut to) = (from, to);
     let is_reset = || faults.generation.load(Ordering::SeqCst) != generation;
-    let mut piece = vec![0; PIECE];
+    let mut buffer = vec![0; CHUNK_SIZE];
     loop {
-        let limit = match lock(&faults.ways)[way].bytes_per_second {
-            0 => PIECE,
+        let limit = match lock(&faults.directions)[direction].bytes_per_second {
+            0 => CHUNK_SIZE,
             // Ten chunks per second.
-            rate => (rate / 10).clamp(1, PIECE as u64) as usize,
+            rate => (rate / 10).clamp(1, CHUNK_SIZE as u64) as usize,
         };
-        let Ok(count @ 1..) = from.read(&mut piece[..limit]) else {
+        let Ok(count @ 1..) = from.read(&mut buffer[..limit]) else {
             return;
         };
         let read_at = Instant::now();
-        let mut ways = lock(&faults.ways);
+        let mut directions = lock(&faults.directions);
         loop {
-            let now = ways[way];
-            let slow = match now.bytes_per_second {
+            let current = directions[direction];
+            let throttle_delay = match current.bytes_per_second {
                 0 => Duration::ZERO,
                 rate => Duration::from_secs_f64(count as f64 / rate as f64),
             };
-            let wait = (now.delay + slow).saturating_sub(read_at.elapsed());
+            let wait = (current.delay + throttle_delay).saturating_sub(read_at.elapsed());
             if is_reset() {
                 return;
             }
-            if !now.holds && wait.is_zero() {
+            if !current.blocked && wait.is_zero() {
                 break;
             }
-            let wait = if now.holds { Duration::MAX } else { wait };
+            let wait = if current.blocked { Duration::MAX } else { wait };
             let waited = faults
                 .changed
-                .wait_timeout(ways, wait.min(Duration::from_secs(1)));
-            ways = waited.unwrap_or_else(PoisonError::into_inner).0;
+                .wait_timeout(directions, wait.min(Duration::from_secs(1)));
+            directions = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
-        drop(ways);
-        if to.write_all(&piece[..count]).is_err() {
+        drop(directions);
+        if to.write_all(&buffer[..count]).is_err() {
             return;
         }
-        faults.bytes[way].fetch_add(count as u64, Ordering::Relaxed);
+        faults.bytes[direction].fetch_add(count as u64, Ordering::Relaxed);
     }
 }
 
@@ -186,7 +192,7 @@ fn carry(faults: &Faults, generation: u64, way: usize, from: &TcpStream, to: &Tc
 mod tests {
     use super::*;
 
-    fn echo() -> String {
+    fn start_echo_server() -> String {
         let listener = TcpListener::bind("127.0.0.1:0").expect("an address");
         let address = listener.local_addr().expect("its address").to_string();
         thread::spawn(move || {
@@ -200,37 +206,37 @@ mod tests {
         address
     }
 
-    fn exchange(stream: &mut TcpStream, limit: Duration) -> bool {
+    fn round_trip(stream: &mut TcpStream, timeout: Duration) -> bool {
         stream.write_all(b"x").expect("it is open");
-        stream.set_read_timeout(Some(limit)).expect("a limit");
+        stream.set_read_timeout(Some(timeout)).expect("a limit");
         stream.read_exact(&mut [0]).is_ok()
     }
 
     #[test]
-    fn bytes_wait_come_late_or_never() {
-        let proxy = FaultProxy::start("127.0.0.1", &echo());
+    fn proxy_blocks_delays_throttles_and_resets() {
+        let proxy = FaultProxy::start("127.0.0.1", &start_echo_server());
         let mut stream = TcpStream::connect(proxy.address()).expect("the proxy");
-        let long = Duration::from_secs(10);
-        assert!(exchange(&mut stream, long));
-        proxy.set(Way::default(), Way::CUT);
-        assert!(!exchange(&mut stream, Duration::from_millis(100)), "back");
+        let long_timeout = Duration::from_secs(10);
+        assert!(round_trip(&mut stream, long_timeout));
+        proxy.set(LinkFaults::default(), LinkFaults::BLOCKED);
+        assert!(!round_trip(&mut stream, Duration::from_millis(100)), "back");
         proxy.set(
-            Way::default(),
-            Way {
+            LinkFaults::default(),
+            LinkFaults {
                 delay: Duration::from_millis(50),
-                ..Way::default()
+                ..LinkFaults::default()
             },
         );
         // Delayed bytes arrive first.
         stream.read_exact(&mut [0]).expect("late, not lost");
-        let began = Instant::now();
-        assert!(exchange(&mut stream, long));
-        assert!(began.elapsed() >= Duration::from_millis(50));
-        proxy.set(Way::throttled(1000), Way::default());
-        let began = Instant::now();
+        let start = Instant::now();
+        assert!(round_trip(&mut stream, long_timeout));
+        assert!(start.elapsed() >= Duration::from_millis(50));
+        proxy.set(LinkFaults::throttled(1000), LinkFaults::default());
+        let start = Instant::now();
         stream.write_all(&[0; 300]).expect("it is open");
         stream.read_exact(&mut [0; 300]).expect("all of it");
-        assert!(began.elapsed() >= Duration::from_millis(250));
+        assert!(start.elapsed() >= Duration::from_millis(250));
         proxy.reset();
         assert!(matches!(stream.read(&mut [0]), Ok(0) | Err(_)));
     }

@@ -7,70 +7,70 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use crate::random::Random;
+use crate::random::SplitMixRng;
 
 /// The time that a stalled connection stays open, unless the client gives up earlier.
-const STALL: Duration = Duration::from_secs(8);
-const HEAD_MAX: usize = 64 << 10;
+const STALL_DURATION: Duration = Duration::from_secs(8);
+const MAX_HEAD_BYTES: usize = 64 << 10;
 
 /// The fault of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
     None,
     /// Responds with this status and does not forward the request.
-    Refuse(&'static str),
+    Reject(&'static str),
     /// Forwards the request but drops the response.
-    Forget,
+    DropResponse,
     /// Closes the connection after so many bytes of the response.
-    CutOff(usize),
+    Truncate(usize),
     Delay(Duration),
     /// Sends nothing and keeps the connection open.
     Stall,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct ProxyState {
     target: String,
-    random: Mutex<Random>,
-    fails: AtomicBool,
-    away: AtomicBool,
-    lists_held: AtomicBool,
-    stops: AtomicBool,
+    random: Mutex<SplitMixRng>,
+    faults_enabled: AtomicBool,
+    outage: AtomicBool,
+    lists_blocked: AtomicBool,
+    stopping: AtomicBool,
     requests: AtomicU64,
     failed: AtomicU64,
 }
 
 /// Forwards requests until it is dropped.
 #[derive(Debug)]
-pub struct HttpFaults {
+pub struct HttpFaultProxy {
     address: String,
-    shared: Arc<Shared>,
+    shared: Arc<ProxyState>,
 }
 
-impl HttpFaults {
+impl HttpFaultProxy {
     /// Starts a proxy for the service at `target` (host and port). The seed determines the faults, which are off at
     /// first.
     #[must_use]
     pub fn start(target: &str, seed: u64) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("an address for the proxy");
         let address = listener.local_addr().expect("its address").to_string();
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ProxyState {
             target: target.to_string(),
-            random: Mutex::new(Random::new(seed)),
-            fails: AtomicBool::new(false),
-            away: AtomicBool::new(false),
-            lists_held: AtomicBool::new(false),
-            stops: AtomicBool::new(false),
+            random: Mutex::new(SplitMixRng::new(seed)),
+            faults_enabled: AtomicBool::new(false),
+            outage: AtomicBool::new(false),
+            lists_blocked: AtomicBool::new(false),
+            stopping: AtomicBool::new(false),
             requests: AtomicU64::new(0),
             failed: AtomicU64::new(0),
         });
-        let of_listener = shared.clone();
+        let listener_state = shared.clone();
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                if of_listener.stops.load(Ordering::SeqCst) {
+                if listener_state.stopping.load(Ordering::SeqCst) {
                     return;
                 }
-                let shared = of_listener.clone();
+                let shared = listener_state.clone();
                 // Broken connections are expected here.
                 thread::spawn(move || serve(&shared, &client).is_ok());
             }
@@ -84,18 +84,18 @@ impl HttpFaults {
     }
 
     /// Turns faults on or off. They affect about one request in three.
-    pub fn fail(&self, fails: bool) {
-        self.shared.fails.store(fails, Ordering::SeqCst);
+    pub fn enable_faults(&self, enabled: bool) {
+        self.shared.faults_enabled.store(enabled, Ordering::SeqCst);
     }
 
     /// Executes no requests until this is reset.
-    pub fn be_away(&self, away: bool) {
-        self.shared.away.store(away, Ordering::SeqCst);
+    pub fn set_outage(&self, outage: bool) {
+        self.shared.outage.store(outage, Ordering::SeqCst);
     }
 
     /// Holds back all object listings until this is reset.
-    pub fn hold_lists(&self, held: bool) {
-        self.shared.lists_held.store(held, Ordering::SeqCst);
+    pub fn block_lists(&self, blocked: bool) {
+        self.shared.lists_blocked.store(blocked, Ordering::SeqCst);
     }
 
     /// The numbers of all requests and of those that failed.
@@ -106,31 +106,31 @@ impl HttpFaults {
     }
 }
 
-impl Drop for HttpFaults {
+impl Drop for HttpFaultProxy {
     fn drop(&mut self) {
-        self.shared.stops.store(true, Ordering::SeqCst);
-        self.hold_lists(false);
+        self.shared.stopping.store(true, Ordering::SeqCst);
+        self.block_lists(false);
         // Unblocks the accept loop.
-        let _ended = TcpStream::connect(&self.address);
+        let _ignored = TcpStream::connect(&self.address);
     }
 }
 
-impl Shared {
+impl ProxyState {
     fn next_fault(&self) -> Fault {
         self.requests.fetch_add(1, Ordering::Relaxed);
-        if self.away.load(Ordering::SeqCst) {
-            return Fault::Refuse("503 Service Unavailable");
+        if self.outage.load(Ordering::SeqCst) {
+            return Fault::Reject("503 Service Unavailable");
         }
-        if !self.fails.load(Ordering::SeqCst) {
+        if !self.faults_enabled.load(Ordering::SeqCst) {
             return Fault::None;
         }
         let mut random = self.random.lock().unwrap_or_else(PoisonError::into_inner);
         let fault = match random.below(40) {
-            0..=2 => Fault::Refuse("503 Slow Down"),
-            3..=4 => Fault::Refuse("500 Internal Server Error"),
-            5 => Fault::Refuse("429 Too Many Requests"),
-            6..=7 => Fault::Forget,
-            8..=10 => Fault::CutOff(random.below(2000)),
+            0..=2 => Fault::Reject("503 Slow Down"),
+            3..=4 => Fault::Reject("500 Internal Server Error"),
+            5 => Fault::Reject("429 Too Many Requests"),
+            6..=7 => Fault::DropResponse,
+            8..=10 => Fault::Truncate(random.below(2000)),
             11..=14 => Fault::Delay(Duration::from_millis(random.between(30, 1500))),
             15 => Fault::Stall,
             _ => Fault::None,
@@ -149,8 +149,8 @@ struct Request {
 
 fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
     head.lines().find_map(|line| {
-        let (own, value) = line.split_once(':')?;
-        own.eq_ignore_ascii_case(name).then_some(value.trim())
+        let (key, value) = line.split_once(':')?;
+        key.eq_ignore_ascii_case(name).then_some(value.trim())
     })
 }
 
@@ -159,7 +159,7 @@ fn read_request(mut client: &TcpStream) -> std::io::Result<Option<Request>> {
     let mut head = Vec::new();
     let mut byte = [0];
     while !head.ends_with(b"\r\n\r\n") {
-        if client.read(&mut byte)? == 0 || head.len() > HEAD_MAX {
+        if client.read(&mut byte)? == 0 || head.len() > MAX_HEAD_BYTES {
             return Ok(None);
         }
         head.push(byte[0]);
@@ -175,36 +175,36 @@ fn read_request(mut client: &TcpStream) -> std::io::Result<Option<Request>> {
 }
 
 /// Returns the whole response of the service.
-fn ask(target: &str, request: &Request) -> std::io::Result<Vec<u8>> {
+fn forward(target: &str, request: &Request) -> std::io::Result<Vec<u8>> {
     let mut service = TcpStream::connect(target)?;
-    let is_left_out = |line: &&str| {
+    let is_dropped_header = |line: &&str| {
         let name = line.split(':').next().unwrap_or_default();
         name.eq_ignore_ascii_case("connection") || name.eq_ignore_ascii_case("expect")
     };
     let lines = request.head.trim_end().split("\r\n");
-    for line in lines.filter(|line| !is_left_out(line)) {
+    for line in lines.filter(|line| !is_dropped_header(line)) {
         service.write_all(line.as_bytes())?;
         service.write_all(b"\r\n")?;
     }
     service.write_all(b"Connection: close\r\n\r\n")?;
     service.write_all(&request.body)?;
-    let mut answer = Vec::new();
-    service.read_to_end(&mut answer)?;
-    Ok(answer)
+    let mut response = Vec::new();
+    service.read_to_end(&mut response)?;
+    Ok(response)
 }
 
 /// Handles one request per connection, so that the client opens a new one for the next.
-fn serve(shared: &Shared, mut client: &TcpStream) -> std::io::Result<()> {
+fn serve(shared: &ProxyState, mut client: &TcpStream) -> std::io::Result<()> {
     let Some(request) = read_request(client)? else {
         return Ok(());
     };
     let is_list = request.head.contains("list-type=2");
-    while is_list && shared.lists_held.load(Ordering::SeqCst) {
+    while is_list && shared.lists_blocked.load(Ordering::SeqCst) {
         thread::sleep(Duration::from_millis(5));
     }
     match shared.next_fault() {
-        Fault::None => client.write_all(&ask(&shared.target, &request)?)?,
-        Fault::Refuse(status) => {
+        Fault::None => client.write_all(&forward(&shared.target, &request)?)?,
+        Fault::Reject(status) => {
             let code = status.split_once(' ').map_or("", |(_, text)| text);
             let code = code.replace(' ', "");
             let body = format!("<Error><Code>{code}</Code><Message>no</Message></Error>");
@@ -215,16 +215,16 @@ fn serve(shared: &Shared, mut client: &TcpStream) -> std::io::Result<()> {
                 body.len()
             )?;
         }
-        Fault::Forget => drop(ask(&shared.target, &request)?),
-        Fault::CutOff(bytes) => {
-            let answer = ask(&shared.target, &request)?;
-            client.write_all(&answer[..bytes.min(answer.len())])?;
+        Fault::DropResponse => drop(forward(&shared.target, &request)?),
+        Fault::Truncate(bytes) => {
+            let response = forward(&shared.target, &request)?;
+            client.write_all(&response[..bytes.min(response.len())])?;
         }
         Fault::Delay(delay) => {
             thread::sleep(delay);
-            client.write_all(&ask(&shared.target, &request)?)?;
+            client.write_all(&forward(&shared.target, &request)?)?;
         }
-        Fault::Stall => thread::sleep(STALL),
+        Fault::Stall => thread::sleep(STALL_DURATION),
     }
     client.shutdown(Shutdown::Both)
 }

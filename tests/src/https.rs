@@ -12,19 +12,19 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use crate::raw::{Raw, RawReply};
+use crate::raw::{RawConnection, RawReply};
 use crate::tools;
 
 /// A certificate authority.
 #[derive(Debug, Clone)]
-pub struct Authority {
+pub struct CertificateAuthority {
     pub certificate: PathBuf,
     key: PathBuf,
 }
 
 /// A certificate with its chain and its private key.
 #[derive(Debug, Clone)]
-pub struct Pair {
+pub struct CertifiedKey {
     pub certificate: PathBuf,
     pub key: PathBuf,
 }
@@ -52,55 +52,60 @@ pub const KEY_KINDS: [(&str, &[&str]); 5] = [
 ];
 
 /// The type that is generated fastest.
-pub const FAST: &[&str] = KEY_KINDS[2].1;
+pub const FASTEST_KEY_KIND: &[&str] = KEY_KINDS[2].1;
 
 fn openssl(arguments: &[&str]) -> String {
     tools::run(Command::new("openssl").args(arguments))
 }
 
-fn text(path: &Path) -> &str {
+fn path_str(path: &Path) -> &str {
     path.to_str().expect("a path of text")
 }
 
 /// Writes a new key to a file.
-pub fn key(place: &Path, kind: &[&str]) {
+pub fn generate_key(path: &Path, kind: &[&str]) {
     // Standard error only contains progress and warnings.
-    let made = Command::new("openssl").args(kind).output();
-    let made = made.expect("openssl");
-    assert!(made.status.success(), "openssl {kind:?}");
-    fs::write(place, made.stdout).expect("a key file");
+    let output = Command::new("openssl").args(kind).output();
+    let output = output.expect("openssl");
+    assert!(output.status.success(), "openssl {kind:?}");
+    fs::write(path, output.stdout).expect("a key file");
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Creates a self-signed CA.
     #[must_use]
     pub fn new(directory: &Path, name: &str) -> Self {
-        let made = Self {
+        let authority = Self {
             certificate: directory.join(format!("{name}.pem")),
             key: directory.join(format!("{name}.key")),
         };
-        key(&made.key, FAST);
+        generate_key(&authority.key, FASTEST_KEY_KIND);
         let subject = format!("/CN={name}");
         openssl(&[
             "req",
             "-x509",
             "-new",
             "-key",
-            text(&made.key),
+            path_str(&authority.key),
             "-subj",
             &subject,
             "-days",
             "2",
             "-out",
-            text(&made.certificate),
+            path_str(&authority.certificate),
         ]);
-        made
+        authority
     }
 
     /// Creates an intermediate CA. Its file contains only its own certificate.
     #[must_use]
     pub fn intermediate(&self, directory: &Path, name: &str) -> Self {
-        let signed = self.sign(directory, name, FAST, "basicConstraints=critical,CA:TRUE");
+        let signed = self.sign(
+            directory,
+            name,
+            FASTEST_KEY_KIND,
+            "basicConstraints=critical,CA:TRUE",
+        );
         Self {
             certificate: signed.certificate,
             key: signed.key,
@@ -109,7 +114,7 @@ impl Authority {
 
     /// Creates a certificate for 127.0.0.1, usable by servers and clients.
     #[must_use]
-    pub fn pair(&self, directory: &Path, name: &str, kind: &[&str]) -> Pair {
+    pub fn issue(&self, directory: &Path, name: &str, kind: &[&str]) -> CertifiedKey {
         self.sign(
             directory,
             name,
@@ -118,53 +123,53 @@ impl Authority {
         )
     }
 
-    fn sign(&self, directory: &Path, name: &str, kind: &[&str], extension: &str) -> Pair {
-        let place = |suffix: &str| directory.join(format!("{name}.{suffix}"));
-        let pair = Pair {
-            certificate: place("pem"),
-            key: place("key"),
+    fn sign(&self, directory: &Path, name: &str, kind: &[&str], extension: &str) -> CertifiedKey {
+        let path_for = |suffix: &str| directory.join(format!("{name}.{suffix}"));
+        let pair = CertifiedKey {
+            certificate: path_for("pem"),
+            key: path_for("key"),
         };
-        key(&pair.key, kind);
-        let (request, extensions) = (place("csr"), place("ext"));
+        generate_key(&pair.key, kind);
+        let (request, extensions) = (path_for("csr"), path_for("ext"));
         fs::write(&extensions, extension).expect("a file of extensions");
         let subject = format!("/CN={name}");
         openssl(&[
             "req",
             "-new",
             "-key",
-            text(&pair.key),
+            path_str(&pair.key),
             "-subj",
             &subject,
             "-out",
-            text(&request),
+            path_str(&request),
         ]);
         openssl(&[
             "x509",
             "-req",
             "-in",
-            text(&request),
+            path_str(&request),
             "-CA",
-            text(&self.certificate),
+            path_str(&self.certificate),
             "-CAkey",
-            text(&self.key),
+            path_str(&self.key),
             "-CAcreateserial",
             "-days",
             "2",
             "-extfile",
-            text(&extensions),
+            path_str(&extensions),
             "-out",
-            text(&pair.certificate),
+            path_str(&pair.certificate),
         ]);
         pair
     }
 }
 
-impl Pair {
+impl CertifiedKey {
     /// The certificate in DER form.
     #[must_use]
     pub fn der(&self) -> Vec<u8> {
-        let found = CertificateDer::from_pem_file(&self.certificate).expect("a certificate");
-        found.to_vec()
+        let certificate = CertificateDer::from_pem_file(&self.certificate).expect("a certificate");
+        certificate.to_vec()
     }
 }
 
@@ -178,12 +183,12 @@ pub struct SelfSigned {
 impl SelfSigned {
     #[must_use]
     pub fn new(directory: &Path) -> Self {
-        let made = Self {
+        let certificate = Self {
             certificate: directory.join("shared.pem"),
             key: directory.join("shared.key"),
         };
-        made.renew();
-        made
+        certificate.renew();
+        certificate
     }
 
     /// Replaces certificate and key. The new certificate is valid even if a clock is wrong by up to two days.
@@ -210,7 +215,7 @@ impl SelfSigned {
 
 /// A client for a single server.
 #[derive(Debug, Clone)]
-pub struct Https {
+pub struct HttpsClient {
     address: String,
     config: Arc<ClientConfig>,
 }
@@ -218,11 +223,15 @@ pub struct Https {
 /// A TLS connection to the server.
 pub type HttpsConnection = StreamOwned<ClientConnection, TcpStream>;
 
-impl Https {
-    /// Creates a client that trusts `authority` and presents the certificate `own`, if given. It never resumes a
+impl HttpsClient {
+    /// Creates a client that trusts `authority` and presents the certificate `client_cert`, if given. It never resumes a
     /// session, so that each connection performs a full handshake.
     #[must_use]
-    pub fn new(address: &str, authority: &Authority, own: Option<&Pair>) -> Self {
+    pub fn new(
+        address: &str,
+        authority: &CertificateAuthority,
+        client_cert: Option<&CertifiedKey>,
+    ) -> Self {
         let mut roots = RootCertStore::empty();
         let root = CertificateDer::from_pem_file(&authority.certificate).expect("a certificate");
         roots.add(root).expect("an authority");
@@ -230,14 +239,14 @@ impl Https {
             .with_safe_default_protocol_versions()
             .expect("versions of TLS")
             .with_root_certificates(roots);
-        let mut config = match own {
+        let mut config = match client_cert {
             None => builder.with_no_client_auth(),
-            Some(own) => {
-                let chain = CertificateDer::pem_file_iter(&own.certificate)
+            Some(client_cert) => {
+                let chain = CertificateDer::pem_file_iter(&client_cert.certificate)
                     .expect("certificates")
                     .collect::<Result<_, _>>()
                     .expect("certificates");
-                let key = PrivateKeyDer::from_pem_file(&own.key).expect("a key");
+                let key = PrivateKeyDer::from_pem_file(&client_cert.key).expect("a key");
                 let config = builder.with_client_auth_cert(chain, key);
                 config.expect("a certificate and its key")
             }
@@ -269,14 +278,14 @@ impl Https {
             request.push_str(&format!("{name}: {value}\r\n"));
         }
         connection.send(format!("{request}\r\n{body}").as_bytes())?;
-        connection.reply()
+        connection.read_reply()
     }
 
     /// Opens a connection and completes the handshake.
     ///
     /// # Errors
     /// When the server refuses it.
-    pub fn connect(&self) -> io::Result<(Raw<HttpsConnection>, Vec<u8>)> {
+    pub fn connect(&self) -> io::Result<(RawConnection<HttpsConnection>, Vec<u8>)> {
         let name = ServerName::try_from("127.0.0.1").expect("a name");
         let session = ClientConnection::new(self.config.clone(), name).expect("a session");
         let socket = TcpStream::connect(&self.address)?;
@@ -285,8 +294,8 @@ impl Https {
         while stream.conn.is_handshaking() {
             stream.conn.complete_io(&mut stream.sock)?;
         }
-        let shown = stream.conn.peer_certificates().unwrap_or_default();
-        let certificate = shown.first().map(|shown| shown.to_vec());
-        Ok((Raw::new(stream), certificate.unwrap_or_default()))
+        let chain = stream.conn.peer_certificates().unwrap_or_default();
+        let certificate = chain.first().map(|shown| shown.to_vec());
+        Ok((RawConnection::new(stream), certificate.unwrap_or_default()))
     }
 }

@@ -8,19 +8,19 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use crate::client::Client;
-use crate::tools::{self, Running};
+use crate::tools::{self, ChildGuard};
 use crate::wait;
 
 /// The time limit of a start.
-const START_LIMIT: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running InfluxDB with its files in a temporary directory.
 #[derive(Debug)]
 pub struct InfluxDb {
     client: Client,
     /// The address for backups.
-    rpc: String,
-    _process: Running,
+    rpc_address: String,
+    _process: ChildGuard,
     directory: TempDir,
 }
 
@@ -40,10 +40,13 @@ impl InfluxDb {
     pub fn start_with(variables: &[(&str, &str)]) -> Result<Self, String> {
         let program = tools::program("influxd", "influxdb")?;
         let directory = TempDir::with_prefix("influxdb-").expect("a temporary directory");
-        let (http, rpc) = (tools::free_address(), tools::free_address());
+        let (http, rpc_address) = (tools::free_address(), tools::free_address());
         let config = directory.path().join("influxdb.conf");
-        fs::write(&config, configuration(directory.path(), &http, &rpc))
-            .expect("its configuration");
+        fs::write(
+            &config,
+            configuration(directory.path(), &http, &rpc_address),
+        )
+        .expect("its configuration");
         // Limits its memory, because a faulty statement once used up all memory of a machine.
         let mut command = Command::new("prlimit");
         command.arg("--as=16000000000").arg(program);
@@ -51,13 +54,13 @@ impl InfluxDb {
         command.envs(variables.iter().copied());
         let process = tools::start(&mut command, &directory.path().join("influxdb.log"));
         let client = Client::new(&format!("http://{http}"));
-        wait::until("InfluxDB answers", START_LIMIT, || {
+        wait::until("InfluxDB answers", START_TIMEOUT, || {
             let reply = client.send("GET", "/ping", &[], ());
             reply.ok().filter(|reply| reply.status == 204)
         });
         Ok(Self {
             client,
-            rpc,
+            rpc_address,
             _process: process,
             directory,
         })
@@ -71,7 +74,7 @@ impl InfluxDb {
     /// Writes a backup to a directory: everything, or in the older form the schema and the points of one database.
     pub fn back_up(&self, to: &Path, database: Option<&str>) {
         let mut command = Command::new("influxd");
-        command.args(["backup", "-host", &self.rpc]);
+        command.args(["backup", "-host", &self.rpc_address]);
         match database {
             None => command.arg("-portable"),
             Some(name) => command.args(["-database", name]),

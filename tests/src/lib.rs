@@ -3,12 +3,11 @@
 //!
 //! Functions panic on failure, because they are only used in tests.
 
-pub mod answers;
 pub mod binary;
-pub mod bucket_service;
 pub mod client;
 pub mod clock;
 pub mod cluster;
+pub mod compare;
 pub mod compose;
 pub mod disk;
 pub mod dist;
@@ -21,24 +20,25 @@ pub mod manual;
 pub mod network;
 pub mod node;
 pub mod raw;
+pub mod s3_service;
 pub mod tools;
 pub mod wait;
 pub mod writers;
 
-pub use bucket_service::BucketService;
 pub use client::{Client, Reply};
 pub use cluster::Cluster;
 pub use influxdb::InfluxDb;
 pub use machines::Machines;
 pub use node::{Node, Sandbox};
+pub use s3_service::S3Service;
 pub use test_support::{random, setting};
 pub use writers::Writers;
 
 /// The path of a file in the directory of these tests. Determined at run time, because several checkouts can share one
 /// target directory, and a test built by another checkout would read its files.
 #[must_use]
-pub fn beside(relative: &str) -> std::path::PathBuf {
-    let built_in = env!("CARGO_MANIFEST_DIR").to_string();
-    let directory = std::env::var("CARGO_MANIFEST_DIR").unwrap_or(built_in);
+pub fn tests_path(relative: &str) -> std::path::PathBuf {
+    let compile_time_dir = env!("CARGO_MANIFEST_DIR").to_string();
+    let directory = std::env::var("CARGO_MANIFEST_DIR").unwrap_or(compile_time_dir);
     std::path::Path::new(&directory).join(relative)
 }

@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::manual::{Block, assert_told};
+use crate::manual::{CodeBlock, assert_output_matches};
 use crate::node::kill_and_reap;
 use crate::{tools, wait};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Several machines, named db1, db2 and so on, as in the manual. They are stopped on drop.
 #[derive(Debug)]
 pub struct Machines {
     directory: TempDir,
     count: usize,
-    running: Child,
+    process: Child,
 }
 
-fn script(what: &str, place: &Path) -> Command {
-    let mut command = Command::new(crate::beside("../scripts/machines"));
-    command.arg(what).arg(place);
+fn script(action: &str, directory: &Path) -> Command {
+    let mut command = Command::new(crate::tests_path("../scripts/machines"));
+    command.arg(action).arg(directory);
     command
 }
 
@@ -34,79 +34,79 @@ impl Machines {
     #[must_use]
     pub fn boot(root: &Path, count: usize) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
-        let place = directory.path();
-        let mut running = script("boot", place)
+        let path = directory.path();
+        let mut process = script("boot", path)
             .arg(root)
             .arg(count.to_string())
             .stdin(Stdio::null())
             .spawn()
             .expect("scripts/machines");
-        let booted = wait::within(LIMIT, || {
-            let ended = running.try_wait().expect("its state").is_some();
-            (ended || place.join("booted").exists()).then_some(!ended)
+        let booted = wait::within(BOOT_TIMEOUT, || {
+            let exited = process.try_wait().expect("its state").is_some();
+            (exited || path.join("booted").exists()).then_some(!exited)
         });
         if booted != Some(true) {
-            kill_and_reap(&mut running);
+            kill_and_reap(&mut process);
             panic!("the machines did not boot");
         }
         Self {
             directory,
             count,
-            running,
+            process,
         }
     }
 
     /// Runs shell commands on a machine, counted from 1, and returns their output.
     #[must_use]
-    pub fn run(&self, at: usize, commands: &str) -> String {
+    pub fn run(&self, machine: usize, commands: &str) -> String {
         let commands = format!("exec 2>&1; cd; {commands}");
-        let mut on = script("on", self.directory.path());
-        tools::run(on.arg(at.to_string()).arg(commands))
+        let mut command = script("on", self.directory.path());
+        tools::run(command.arg(machine.to_string()).arg(commands))
     }
 
     /// Runs shell commands next to the machines, with the programs of this machine.
     #[must_use]
-    pub fn run_beside(&self, commands: &str) -> String {
-        let mut beside = script("beside", self.directory.path());
-        tools::run(beside.arg(format!("exec 2>&1; {commands}")))
+    pub fn run_on_host(&self, commands: &str) -> String {
+        let mut command = script("beside", self.directory.path());
+        tools::run(command.arg(format!("exec 2>&1; {commands}")))
     }
 
     /// Merges settings from the manual into a file. Settings that identify a node are written for the first machine and
     /// are adapted.
-    fn configure(&self, at: usize, path: &str, settings: &str) {
-        let own = settings
-            .replace("node_id = 1\n", &format!("node_id = {at}\n"))
+    fn configure(&self, machine: usize, path: &str, settings: &str) {
+        let adapted = settings
+            .replace("node_id = 1\n", &format!("node_id = {machine}\n"))
             .replace(
                 "cluster_addr = \"10.0.0.1:",
-                &format!("cluster_addr = \"10.0.0.{at}:"),
+                &format!("cluster_addr = \"10.0.0.{machine}:"),
             );
-        let file = self.run(at, &format!("cat {path}"));
-        let text = with_settings(&file, &own);
+        let file = self.run(machine, &format!("cat {path}"));
+        let text = with_settings(&file, &adapted);
         let command = format!("cat >{path} <<'END OF THE FILE'\n{text}END OF THE FILE");
-        let _nothing = self.run(at, &command);
+        let _output = self.run(machine, &command);
     }
 
     /// Executes the blocks marked `on` on the machines that they name, and compares each `text output` with the output
     /// of the preceding commands. Returns the last output.
-    pub fn follow<'a>(&self, blocks: impl IntoIterator<Item = &'a Block>) -> String {
-        let mut told = String::new();
+    pub fn run_blocks<'a>(&self, blocks: impl IntoIterator<Item = &'a CodeBlock>) -> String {
+        let mut output = String::new();
         for block in blocks {
-            if block.is("text output") {
-                assert_told(&told, &block.text);
+            if block.is_tagged("text output") {
+                assert_output_matches(&output, &block.text);
             }
             if block.words.get(1).is_none_or(|word| word != "on") {
                 continue;
             }
-            let named = |at: &usize| block.words.contains(&format!("db{at}"));
+            let is_named = |machine: &usize| block.words.contains(&format!("db{machine}"));
             let path = block.words.last().filter(|word| word.starts_with('/'));
-            for at in (1..=self.count).filter(named) {
+            for machine in (1..=self.count).filter(is_named) {
                 match path {
-                    Some(path) => self.configure(at, path, &block.text),
-                    None => told = self.run(at, &block.text),
+                    Some(path) => self.configure(machine, path, &block.text),
+                    None => output = self.run(machine, &block.text),
                 }
             }
         }
-        told
+        output
     }
 }
 
@@ -122,14 +122,16 @@ fn with_settings(file: &str, settings: &str) -> String {
             }
             continue;
         }
-        let begins = lines.iter().position(|own| *own == section);
-        let begins = begins.expect("a section before its keys") + 1;
-        let within = lines[begins..].iter().position(|own| own.starts_with('['));
-        let ends = within.map_or(lines.len(), |length| begins + length);
+        let section_start = lines.iter().position(|existing| *existing == section);
+        let section_start = section_start.expect("a section before its keys") + 1;
+        let section_length = lines[section_start..]
+            .iter()
+            .position(|existing| existing.starts_with('['));
+        let section_end = section_length.map_or(lines.len(), |length| section_start + length);
         let key = |line: &str| line.split('=').next().map(|key| key.trim().to_string());
-        match (begins..ends).find(|at| key(&lines[*at]) == key(line)) {
-            Some(at) => lines[at] = line.to_string(),
-            None => lines.insert(begins, line.to_string()),
+        match (section_start..section_end).find(|index| key(&lines[*index]) == key(line)) {
+            Some(index) => lines[index] = line.to_string(),
+            None => lines.insert(section_start, line.to_string()),
         }
     }
     lines.iter().flat_map(|line| [line, "\n"]).collect()
@@ -137,7 +139,7 @@ fn with_settings(file: &str, settings: &str) -> String {
 
 impl Drop for Machines {
     fn drop(&mut self) {
-        kill_and_reap(&mut self.running);
+        kill_and_reap(&mut self.process);
         let cleaned = script("clean", self.directory.path()).status();
         if !cleaned.is_ok_and(|status| status.success()) {
             eprintln!("could not clean up {}", self.directory.path().display());
@@ -150,10 +152,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_take_the_place_of_others() {
+    fn with_settings_replaces_and_adds_keys() {
         let file = "[a]\nx = 1\n\n[b]\nx = 1\n";
         let settings = "[b]\nx = 2\ny = 3\n\n[c]\nz = 4\n";
-        let wanted = "[a]\nx = 1\n\n[b]\ny = 3\nx = 2\n[c]\nz = 4\n";
-        assert_eq!(with_settings(file, settings), wanted);
+        let expected = "[a]\nx = 1\n\n[b]\ny = 3\nx = 2\n[c]\nz = 4\n";
+        assert_eq!(with_settings(file, settings), expected);
     }
 }

@@ -19,22 +19,23 @@ use tempfile::TempDir;
 use crate::{binary, tools};
 
 /// The time limit of a page's commands in seconds.
-const LIMIT: &str = "300";
+const TIMEOUT_SECS: &str = "300";
 /// Waits until a node with the default configuration responds.
-pub const READY: &str = "until hyperbytedb health --ready >/dev/null 2>&1; do sleep 0.05; done";
+pub const WAIT_UNTIL_READY: &str =
+    "until hyperbytedb health --ready >/dev/null 2>&1; do sleep 0.05; done";
 
 /// A fenced code block.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Block {
+pub struct CodeBlock {
     /// The words after the opening fence.
     pub words: Vec<String>,
     pub text: String,
 }
 
-impl Block {
+impl CodeBlock {
     /// Returns true if the words start with the given ones.
     #[must_use]
-    pub fn is(&self, words: &str) -> bool {
+    pub fn is_tagged(&self, words: &str) -> bool {
         let words: Vec<&str> = words.split(' ').collect();
         self.words.len() >= words.len() && words.iter().zip(&self.words).all(|(a, b)| a == b)
     }
@@ -42,17 +43,17 @@ impl Block {
 
 /// The code blocks of a text, in order.
 #[must_use]
-pub fn blocks_of(text: &str) -> Vec<Block> {
+pub fn parse_blocks(text: &str) -> Vec<CodeBlock> {
     let mut blocks = Vec::new();
     let mut lines = text.lines();
     while let Some(line) = lines.next() {
         let Some(words) = line.strip_prefix("```") else {
             continue;
         };
-        let inside = lines.by_ref().take_while(|line| !line.starts_with("```"));
-        blocks.push(Block {
+        let body = lines.by_ref().take_while(|line| !line.starts_with("```"));
+        blocks.push(CodeBlock {
             words: words.split_whitespace().map(str::to_string).collect(),
-            text: inside.flat_map(|line| [line, "\n"]).collect(),
+            text: body.flat_map(|line| [line, "\n"]).collect(),
         });
     }
     blocks
@@ -63,60 +64,60 @@ pub fn blocks_of(text: &str) -> Vec<Block> {
 /// # Panics
 /// When the page does not exist.
 #[must_use]
-pub fn page(name: &str) -> Vec<Block> {
-    let place = crate::beside(&format!("../{name}"));
-    let text = fs::read_to_string(&place);
-    blocks_of(&text.unwrap_or_else(|error| panic!("{}: {error}", place.display())))
+pub fn page_blocks(name: &str) -> Vec<CodeBlock> {
+    let path = crate::tests_path(&format!("../{name}"));
+    let text = fs::read_to_string(&path);
+    parse_blocks(&text.unwrap_or_else(|error| panic!("{}: {error}", path.display())))
 }
 
 /// Returns true if a line matches a pattern in which `…` stands for anything.
-fn is_line(told: &str, wanted: &str) -> bool {
-    let mut parts = wanted.split('…').peekable();
+fn line_matches(line: &str, pattern: &str) -> bool {
+    let mut parts = pattern.split('…').peekable();
     let first = parts.next().unwrap_or_default();
-    let Some(mut rest) = told.trim_end().strip_prefix(first) else {
+    let Some(mut rest) = line.trim_end().strip_prefix(first) else {
         return false;
     };
     while let Some(part) = parts.next() {
         if parts.peek().is_none() {
             return rest.ends_with(part);
         }
-        let Some(at) = rest.find(part) else {
+        let Some(offset) = rest.find(part) else {
             return false;
         };
-        rest = &rest[at + part.len()..];
+        rest = &rest[offset + part.len()..];
     }
     rest.is_empty()
 }
 
-/// Checks that `told` contains these lines in this order, with any others in between.
+/// Checks that `output` contains these lines in this order, with any others in between.
 ///
 /// # Panics
 /// When a line is missing.
-pub fn assert_told(told: &str, wanted: &str) {
-    let mut lines = told.lines();
-    for line in wanted.lines() {
+pub fn assert_output_matches(output: &str, expected: &str) {
+    let mut lines = output.lines();
+    for line in expected.lines() {
         assert!(
-            lines.any(|told| is_line(told, line)),
-            "the manual promises {line:?}, but the output was:\n{told}"
+            lines.any(|actual| line_matches(actual, line)),
+            "the manual promises {line:?}, but the output was:\n{output}"
         );
     }
 }
 
 /// An empty directory and network, with selected programs on the `PATH`.
 #[derive(Debug)]
-pub struct Bare {
+pub struct IsolatedShell {
     directory: TempDir,
     programs: TempDir,
 }
 
-impl Bare {
+impl IsolatedShell {
     /// Returns `None`, and reports that `test` is skipped, if this machine does not support it.
     ///
     /// # Panics
     /// When the directory cannot be created.
     #[must_use]
     pub fn new(test: &str) -> Option<Self> {
-        let bare = Self {
+        let shell = Self {
             directory: tempfile::tempdir().expect("a directory"),
             programs: tempfile::tempdir().expect("a directory"),
         };
@@ -124,23 +125,23 @@ impl Bare {
             tools::cannot_run(test, &reason);
             return None;
         }
-        let alone = bare.command("true").output();
-        if !alone.is_ok_and(|ended| ended.status.success()) {
+        let probe = shell.command("true").output();
+        if !probe.is_ok_and(|output| output.status.success()) {
             tools::skip(test, "namespaces cannot be created on this machine");
             return None;
         }
-        bare.add("hyperbytedb", &binary::hyperbytedb());
-        bare.add("hyperbytedb-replicator", &binary::replicator());
-        Some(bare)
+        shell.add_program("hyperbytedb", &binary::hyperbytedb());
+        shell.add_program("hyperbytedb-replicator", &binary::replicator());
+        Some(shell)
     }
 
     /// Adds a program to the `PATH`.
     ///
     /// # Panics
     /// When there already is one of that name.
-    pub fn add(&self, name: &str, program: &Path) {
-        let place = self.programs.path().join(name);
-        std::os::unix::fs::symlink(program, place).expect("a link");
+    pub fn add_program(&self, name: &str, program: &Path) {
+        let link = self.programs.path().join(name);
+        std::os::unix::fs::symlink(program, link).expect("a link");
     }
 
     /// The working directory of commands.
@@ -153,7 +154,7 @@ impl Bare {
         let path = std::env::var("PATH").unwrap_or_default();
         let programs = self.programs.path().display();
         let mut command = Command::new("timeout");
-        command.args(["--signal=KILL", LIMIT, "unshare"]);
+        command.args(["--signal=KILL", TIMEOUT_SECS, "unshare"]);
         if !tools::is_root() {
             command.args(["--user", "--map-root-user"]);
         }
@@ -182,21 +183,21 @@ impl Bare {
         tools::run(&mut self.command(script))
     }
 
-    /// Like [`Bare::run`], next to a new node on 127.0.0.1:8086 with its data in this directory.
+    /// Like [`IsolatedShell::run`], next to a new node on 127.0.0.1:8086 with its data in this directory.
     #[must_use]
-    pub fn run_beside_node(&self, script: &str) -> String {
+    pub fn run_with_node(&self, script: &str) -> String {
         self.run(&format!(
-            "hyperbytedb serve >node.log 2>&1 &\n{READY}\n{script}"
+            "hyperbytedb serve >node.log 2>&1 &\n{WAIT_UNTIL_READY}\n{script}"
         ))
     }
 
     /// Executes the blocks marked `sh run` and checks the output that the page promises.
-    pub fn follow(&self, blocks: &[Block], run: impl Fn(&Self, &str) -> String) {
+    pub fn run_blocks(&self, blocks: &[CodeBlock], run: impl Fn(&Self, &str) -> String) {
         let texts = |words| {
-            let blocks = blocks.iter().filter(move |block| block.is(words));
+            let blocks = blocks.iter().filter(move |block| block.is_tagged(words));
             blocks.map(|block| block.text.as_str()).collect::<String>()
         };
-        assert_told(&run(self, &texts("sh run")), &texts("text output"));
+        assert_output_matches(&run(self, &texts("sh run")), &texts("text output"));
     }
 }
 
@@ -204,16 +205,16 @@ impl Bare {
 ///
 /// # Errors
 /// When the library is not available.
-pub fn duckdb(place: &Path) -> Result<PathBuf, String> {
+pub fn duckdb(directory: &Path) -> Result<PathBuf, String> {
     let python = tools::python(tools::DUCKDB_ENVIRONMENTS[1])?;
     let program = format!(
         "#!{}\nimport duckdb, sys\nprint(duckdb.sql(sys.argv[2]))\n",
         python.display()
     );
-    let to = place.join("duckdb");
-    fs::write(&to, program).map_err(|error| error.to_string())?;
-    tools::run(Command::new("chmod").arg("+x").arg(&to));
-    Ok(to)
+    let path = directory.join("duckdb");
+    fs::write(&path, program).map_err(|error| error.to_string())?;
+    tools::run(Command::new("chmod").arg("+x").arg(&path));
+    Ok(path)
 }
 
 #[cfg(test)]
@@ -221,19 +222,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blocks_have_words_and_lines() {
-        let blocks = blocks_of("a\n```sh run\nls\n\nps\n```\n```\nx\n```\n");
+    fn parse_blocks_extracts_tags_and_text() {
+        let blocks = parse_blocks("a\n```sh run\nls\n\nps\n```\n```\nx\n```\n");
         assert_eq!(blocks[0].text, "ls\n\nps\n");
-        assert!(blocks[0].is("sh") && blocks[0].is("sh run") && !blocks[0].is("sh on"));
+        assert!(
+            blocks[0].is_tagged("sh")
+                && blocks[0].is_tagged("sh run")
+                && !blocks[0].is_tagged("sh on")
+        );
         assert_eq!((blocks.len(), blocks[1].words.len()), (2, 0));
     }
 
     #[test]
-    fn promised_lines_come_in_order() {
-        assert_told("a\nb 1 c 2 d  \ne", "a\nb …c… d\n…");
-        for (told, wanted) in [("a\nb", "b\na"), ("a b", "a"), ("a b", "…a"), ("b", "a…")] {
-            let compared = std::panic::catch_unwind(|| assert_told(told, wanted));
-            assert!(compared.is_err(), "{told:?} {wanted:?}");
+    fn expected_lines_must_match_in_order() {
+        assert_output_matches("a\nb 1 c 2 d  \ne", "a\nb …c… d\n…");
+        for (output, expected) in [("a\nb", "b\na"), ("a b", "a"), ("a b", "…a"), ("b", "a…")] {
+            let result = std::panic::catch_unwind(|| assert_output_matches(output, expected));
+            assert!(result.is_err(), "{output:?} {expected:?}");
         }
     }
 }

@@ -18,14 +18,14 @@ pub struct Network {
 }
 
 fn run(program: &str, arguments: &[&str]) -> Result<(), String> {
-    let ran = Command::new(program)
+    let result = Command::new(program)
         .args(arguments)
         .stdin(Stdio::null())
         .output();
-    let failed = |why: &str| Err(format!("{program} {}: {why}", arguments.join(" ")));
-    match ran {
-        Ok(ended) if ended.status.success() => Ok(()),
-        Ok(ended) => failed(String::from_utf8_lossy(&ended.stderr).trim()),
+    let failed = |reason: &str| Err(format!("{program} {}: {reason}", arguments.join(" ")));
+    match result {
+        Ok(output) if output.status.success() => Ok(()),
+        Ok(output) => failed(String::from_utf8_lossy(&output.stderr).trim()),
         Err(error) => failed(&error.to_string()),
     }
 }
@@ -33,7 +33,7 @@ fn run(program: &str, arguments: &[&str]) -> Result<(), String> {
 /// Runs `ip` with the given arguments.
 fn ip(words: &str) {
     let words: Vec<&str> = words.split_whitespace().collect();
-    run("ip", &words).unwrap_or_else(|why| panic!("{why}"));
+    run("ip", &words).unwrap_or_else(|reason| panic!("{reason}"));
 }
 
 impl Network {
@@ -42,7 +42,7 @@ impl Network {
     #[must_use]
     pub fn new(test: &str, hosts: usize) -> Option<Self> {
         let user = Command::new("id").arg("-u").output();
-        if user.is_ok_and(|told| told.stdout != b"0\n") {
+        if user.is_ok_and(|output| output.stdout != b"0\n") {
             tools::skip(test, "creating network namespaces needs root");
             return None;
         }
@@ -65,18 +65,18 @@ impl Network {
         ip(&format!("addr add {subnet}.254/24 dev {name}"));
         ip(&format!("link set {name} up"));
         for host in 0..hosts {
-            let (space, link) = (network.space(host), format!("{name}v{host}"));
-            ip(&format!("netns add {space}"));
+            let (namespace, link) = (network.namespace(host), format!("{name}v{host}"));
+            ip(&format!("netns add {namespace}"));
             ip(&format!(
-                "link add {link} type veth peer name eth0 netns {space}"
+                "link add {link} type veth peer name eth0 netns {namespace}"
             ));
             ip(&format!("link set {link} master {name} up"));
             ip(&format!(
-                "-n {space} addr add {}/24 dev eth0",
+                "-n {namespace} addr add {}/24 dev eth0",
                 network.address(host)
             ));
-            ip(&format!("-n {space} link set eth0 up"));
-            ip(&format!("-n {space} link set lo up"));
+            ip(&format!("-n {namespace} link set eth0 up"));
+            ip(&format!("-n {namespace} link set lo up"));
             network.nft(host, "add table ip faults");
             network.nft(
                 host,
@@ -103,30 +103,32 @@ impl Network {
 
     /// The IP address of this process for the hosts.
     #[must_use]
-    pub fn own_address(&self) -> String {
+    pub fn gateway_address(&self) -> String {
         format!("{}.254", self.subnet)
     }
 
     /// The command prefix that starts a process on a host.
     #[must_use]
     pub fn launcher(&self, host: usize) -> Vec<String> {
-        let words = ["ip", "netns", "exec", &self.space(host)];
+        let words = ["ip", "netns", "exec", &self.namespace(host)];
         words.map(str::to_string).to_vec()
     }
 
-    fn space(&self, host: usize) -> String {
+    fn namespace(&self, host: usize) -> String {
         format!("{}-{host}", self.name)
     }
 
     fn nft(&self, host: usize, rule: &str) {
-        let (space, words) = (self.space(host), rule.split_whitespace());
-        let arguments = ["netns", "exec", &space, "nft"].into_iter().chain(words);
+        let (namespace, words) = (self.namespace(host), rule.split_whitespace());
+        let arguments = ["netns", "exec", &namespace, "nft"]
+            .into_iter()
+            .chain(words);
         let arguments: Vec<&str> = arguments.collect();
-        run("ip", &arguments).unwrap_or_else(|why| panic!("{why}"));
+        run("ip", &arguments).unwrap_or_else(|reason| panic!("{reason}"));
     }
 
     /// Drops packets from one host to another, but not those in the other direction.
-    pub fn cut(&self, from: usize, to: usize) {
+    pub fn drop_packets(&self, from: usize, to: usize) {
         let from = self.address(from);
         self.nft(
             to,
@@ -135,10 +137,10 @@ impl Network {
     }
 
     /// Cuts a host off from all others. This process can still reach it.
-    pub fn cut_off(&self, host: usize) {
+    pub fn isolate(&self, host: usize) {
         for other in (0..self.hosts).filter(|other| *other != host) {
-            self.cut(host, other);
-            self.cut(other, host);
+            self.drop_packets(host, other);
+            self.drop_packets(other, host);
         }
     }
 
@@ -161,13 +163,13 @@ impl Drop for Network {
     fn drop(&mut self) {
         // Delete the links first, because closing connections keep their namespaces alive for a while.
         let links = (0..self.hosts).map(|host| format!("link del {}v{host}", self.name));
-        let spaces = (0..self.hosts).map(|host| format!("netns del {}", self.space(host)));
-        let mut left: Vec<String> = links.chain(spaces).collect();
-        left.push(format!("link del {}", self.name));
-        for words in left {
+        let namespaces = (0..self.hosts).map(|host| format!("netns del {}", self.namespace(host)));
+        let mut commands: Vec<String> = links.chain(namespaces).collect();
+        commands.push(format!("link del {}", self.name));
+        for words in commands {
             let words: Vec<&str> = words.split_whitespace().collect();
-            if let Err(why) = run("ip", &words) {
-                eprintln!("{why}");
+            if let Err(reason) = run("ip", &words) {
+                eprintln!("{reason}");
             }
         }
     }

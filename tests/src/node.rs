@@ -13,9 +13,9 @@ use crate::client::Client;
 use crate::wait;
 
 /// The time limit of a start, including the replay of the WAL.
-const START_LIMIT: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit of a clean stop.
-const STOP_LIMIT: Duration = Duration::from_secs(60);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The server's log message with its address.
 const LISTENING: &str = "listening on http";
 
@@ -37,7 +37,7 @@ pub struct Node {
 
 /// The result of a process that exited on its own.
 #[derive(Debug)]
-pub struct Ended {
+pub struct ProcessExit {
     pub status: ExitStatus,
     /// Standard output and standard error together.
     pub output: String,
@@ -62,8 +62,8 @@ impl Sandbox {
             launcher: Vec::new(),
         };
         for name in ["data", "wal", "meta"] {
-            let place = sandbox.path().join(name);
-            sandbox.set("storage", &format!("{name}_dir"), &quoted(&place));
+            let path = sandbox.path().join(name);
+            sandbox.set("storage", &format!("{name}_dir"), &quoted(&path));
         }
         sandbox.set("server", "bind_address", "\"127.0.0.1\"");
         sandbox.set("server", "port", "0");
@@ -73,7 +73,7 @@ impl Sandbox {
     /// Sets a configuration key to a TOML value.
     pub fn set(&mut self, section: &str, key: &str, value: &str) {
         self.settings
-            .retain(|(of, name, _)| of != section || name != key);
+            .retain(|(entry_section, name, _)| entry_section != section || name != key);
         self.settings
             .push((section.to_string(), key.to_string(), value.to_string()));
     }
@@ -115,7 +115,7 @@ impl Sandbox {
     /// All files in the data directory with the given suffix, sorted.
     #[must_use]
     pub fn data_files(&self, suffix: &str) -> Vec<PathBuf> {
-        files_below(&self.data_dir(), suffix)
+        find_files(&self.data_dir(), suffix)
     }
 
     /// The output of the node since the sandbox was created.
@@ -143,9 +143,9 @@ impl Sandbox {
     /// Starts the node and waits until it is ready.
     #[must_use]
     pub fn start(&self) -> Node {
-        let offset = fs::metadata(self.log_path()).map_or(0, |found| found.len());
+        let offset = fs::metadata(self.log_path()).map_or(0, |metadata| metadata.len());
         let mut child = self.spawn();
-        let url = wait::within(START_LIMIT, || {
+        let url = wait::within(START_TIMEOUT, || {
             if let Some(status) = child.try_wait().expect("the state of the node") {
                 panic!("the node exited during startup ({status}):\n{}", self.log());
             }
@@ -163,7 +163,7 @@ impl Sandbox {
             // Some nodes require a client certificate.
             return node;
         }
-        let ready = wait::within(START_LIMIT, || {
+        let ready = wait::within(START_TIMEOUT, || {
             // `/health` would fail if files are corrupt.
             let ready = node.client.send("GET", "/ready", &[], ());
             ready.ok().filter(|reply| reply.status == 200)
@@ -195,17 +195,17 @@ impl Sandbox {
 
     /// Runs a node that is expected to exit on its own.
     #[must_use]
-    pub fn run_to_end(&self) -> Ended {
+    pub fn run_until_exit(&self) -> ProcessExit {
         let offset = self.log().len();
         let mut child = self.spawn();
-        let status = wait::within(START_LIMIT, || {
+        let status = wait::within(START_TIMEOUT, || {
             child.try_wait().expect("the state of the node")
         });
         let Some(status) = status else {
             kill_and_reap(&mut child);
             panic!("the node did not exit:\n{}", self.log());
         };
-        Ended {
+        ProcessExit {
             status,
             output: self.log()[offset..].to_string(),
         }
@@ -214,17 +214,17 @@ impl Sandbox {
     /// The binary with arguments, in the sandbox, without settings from the environment.
     #[must_use]
     pub fn command(&self, arguments: &[&str]) -> Command {
-        self.command_of(&binary::hyperbytedb(), arguments)
+        self.command_for(&binary::hyperbytedb(), arguments)
     }
 
     /// Like [`Sandbox::command`], for another binary.
     #[must_use]
-    pub fn command_of(&self, binary: &Path, arguments: &[&str]) -> Command {
+    pub fn command_for(&self, binary: &Path, arguments: &[&str]) -> Command {
         let mut command = match self.launcher.split_first() {
             None => Command::new(binary),
-            Some((launcher, given)) => {
+            Some((launcher, launcher_args)) => {
                 let mut command = Command::new(launcher);
-                command.args(given).arg(binary);
+                command.args(launcher_args).arg(binary);
                 command
             }
         };
@@ -252,16 +252,20 @@ impl Sandbox {
         let mut text = String::new();
         for section in sections {
             text.push_str(&format!("[{section}]\n"));
-            for (_, key, value) in self.settings.iter().filter(|(of, _, _)| of == section) {
+            for (_, key, value) in self
+                .settings
+                .iter()
+                .filter(|(entry_section, _, _)| entry_section == section)
+            {
                 text.push_str(&format!("{key} = {value}\n"));
             }
         }
         // Another process of the node may be about to read the file.
-        let place = self.path().join("node.toml");
-        let whole = self.path().join("node.toml.new");
-        fs::write(&whole, text).expect("the configuration file");
-        fs::rename(&whole, &place).expect("the configuration file in its place");
-        place
+        let path = self.path().join("node.toml");
+        let temp_path = self.path().join("node.toml.new");
+        fs::write(&temp_path, text).expect("the configuration file");
+        fs::rename(&temp_path, &path).expect("the configuration file in its place");
+        path
     }
 }
 
@@ -325,7 +329,7 @@ impl Node {
     /// Sends SIGTERM and waits for the end; panics unless the node exits successfully.
     pub fn stop(self) {
         self.signal("TERM");
-        self.stopped();
+        self.wait_stopped();
     }
 
     pub fn signal(&self, name: &str) {
@@ -333,8 +337,8 @@ impl Node {
     }
 
     /// Waits for the end; panics unless the node exits successfully.
-    pub fn stopped(mut self) {
-        let status = wait::until("the node stops", STOP_LIMIT, || {
+    pub fn wait_stopped(mut self) {
+        let status = wait::until("the node stops", STOP_TIMEOUT, || {
             self.child.try_wait().expect("the state of the node")
         });
         assert!(status.success(), "the node stopped with {status}");
@@ -369,7 +373,7 @@ pub fn signal(child: &Child, name: &str) {
 /// Kills a process with SIGKILL and waits for its end.
 pub fn kill_and_reap(child: &mut Child) {
     // The process may already have exited.
-    let _gone = child.kill();
+    let _ignored = child.kill();
     let _status = child.wait();
 }
 
@@ -391,22 +395,22 @@ fn listening_url(log: &Path, offset: u64) -> Option<String> {
 
 /// All files in a directory with the given suffix, sorted.
 #[must_use]
-pub fn files_below(directory: &Path, suffix: &str) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    let mut open = vec![directory.to_path_buf()];
-    while let Some(directory) = open.pop() {
+pub fn find_files(directory: &Path, suffix: &str) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    let mut pending = vec![directory.to_path_buf()];
+    while let Some(directory) = pending.pop() {
         // Files that disappear during the listing are ignored.
         for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
             let path = entry.path();
             if path.is_dir() {
-                open.push(path);
+                pending.push(path);
             } else if path.to_string_lossy().ends_with(suffix) {
-                found.push(path);
+                files.push(path);
             }
         }
     }
-    found.sort();
-    found
+    files.sort();
+    files
 }
 
 /// A path as a TOML string.

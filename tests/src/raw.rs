@@ -10,7 +10,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection whose responses are read in order.
 #[derive(Debug)]
-pub struct Raw<S> {
+pub struct RawConnection<S> {
     stream: BufReader<S>,
 }
 
@@ -23,7 +23,7 @@ pub struct RawReply {
     pub body: String,
 }
 
-impl Raw<TcpStream> {
+impl RawConnection<TcpStream> {
     /// # Errors
     /// When the connection fails.
     pub fn connect(address: &str) -> io::Result<Self> {
@@ -41,7 +41,7 @@ impl Raw<TcpStream> {
     }
 }
 
-impl<S: Read + Write> Raw<S> {
+impl<S: Read + Write> RawConnection<S> {
     #[must_use]
     pub fn new(stream: S) -> Self {
         Self {
@@ -74,17 +74,17 @@ impl<S: Read + Write> Raw<S> {
     ///
     /// # Errors
     /// When the other side has closed the connection.
-    pub fn ask(&mut self, method: &str, target: &str, body: &str) -> io::Result<RawReply> {
+    pub fn request(&mut self, method: &str, target: &str, body: &str) -> io::Result<RawReply> {
         self.send_request(method, target, body)?;
-        self.reply()
+        self.read_reply()
     }
 
     /// Reads the next response.
     ///
     /// # Errors
     /// When there is none.
-    pub fn reply(&mut self) -> io::Result<RawReply> {
-        let status = self.line()?;
+    pub fn read_reply(&mut self) -> io::Result<RawReply> {
+        let status = self.read_line()?;
         let status = status
             .split(' ')
             .nth(1)
@@ -92,7 +92,7 @@ impl<S: Read + Write> Raw<S> {
             .ok_or_else(|| io::Error::other(format!("no status: {status:?}")))?;
         let mut headers = Vec::new();
         loop {
-            let line = self.line()?;
+            let line = self.read_line()?;
             let Some((name, value)) = line.split_once(':') else {
                 break;
             };
@@ -116,13 +116,13 @@ impl<S: Read + Write> Raw<S> {
     ///
     /// # Errors
     /// When the connection does not end within the timeout.
-    pub fn rest(&mut self) -> io::Result<String> {
+    pub fn read_to_end(&mut self) -> io::Result<String> {
         let mut bytes = Vec::new();
         self.stream.read_to_end(&mut bytes)?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    fn line(&mut self) -> io::Result<String> {
+    fn read_line(&mut self) -> io::Result<String> {
         let mut line = String::new();
         if self.stream.read_line(&mut line)? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -137,7 +137,7 @@ impl RawReply {
     pub fn header(&self, name: &str) -> &str {
         self.headers
             .iter()
-            .find(|(own, _)| own == name)
+            .find(|(key, _)| key == name)
             .map_or("", |(_, value)| value)
     }
 }

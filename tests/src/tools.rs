@@ -34,7 +34,7 @@ pub fn skip(test: &str, reason: &str) {
         std::env::var("HYPERBYTEDB_UNPRIVILEGED").as_deref() == Ok("1"),
         "{test} cannot run: {reason} (HYPERBYTEDB_UNPRIVILEGED=1 leaves out the tests that need root)"
     );
-    let _unheard = writeln!(std::io::stderr(), "SKIPPED {test}: {reason}");
+    let _ignored = writeln!(std::io::stderr(), "SKIPPED {test}: {reason}");
 }
 
 /// Runs a command and returns its output; panics unless it succeeds.
@@ -42,7 +42,7 @@ pub fn run(command: &mut Command) -> String {
     let output = command
         .output()
         .unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    let text = printed(&output);
+    let text = combined_output(&output);
     assert!(
         output.status.success(),
         "{command:?}: {}\n{text}",
@@ -51,7 +51,7 @@ pub fn run(command: &mut Command) -> String {
     text
 }
 
-fn printed(output: &Output) -> String {
+fn combined_output(output: &Output) -> String {
     format!(
         "{}{}",
         String::from_utf8_lossy(&output.stdout),
@@ -74,10 +74,10 @@ pub fn influx() -> Result<PathBuf, String> {
 pub fn program(name: &str, package: &str) -> Result<PathBuf, String> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     // Daemons may be in directories that are not on a user's PATH.
-    let places = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
-    places
+    let directories = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
+    directories
         .map(|directory| directory.join(name))
-        .find(|place| place.is_file())
+        .find(|path| path.is_file())
         .ok_or_else(|| format!("no {name} on the PATH: install {package} (scripts/setup tests)"))
 }
 
@@ -86,8 +86,8 @@ pub fn program(name: &str, package: &str) -> Result<PathBuf, String> {
 pub fn faketime() -> PathBuf {
     let folders = fs::read_dir("/usr/lib").expect("/usr/lib").flatten();
     let libraries = folders.map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"));
-    let mut found = libraries.into_iter().filter(|library| library.is_file());
-    found.next().expect("libfaketime (scripts/setup tests)")
+    let mut existing = libraries.into_iter().filter(|library| library.is_file());
+    existing.next().expect("libfaketime (scripts/setup tests)")
 }
 
 /// The newest ClickHouse library that `scripts/setup` has fetched for this machine.
@@ -118,9 +118,9 @@ pub fn is_root() -> bool {
 
 /// A process that is killed on drop.
 #[derive(Debug)]
-pub struct Running(Child);
+pub struct ChildGuard(Child);
 
-impl Drop for Running {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         kill_and_reap(&mut self.0);
     }
@@ -128,14 +128,14 @@ impl Drop for Running {
 
 /// Starts a program that runs until it is dropped and writes its output to `log`.
 #[must_use]
-pub fn start(command: &mut Command, log: &Path) -> Running {
+pub fn start(command: &mut Command, log: &Path) -> ChildGuard {
     let log = File::create(log).expect("a log file");
     command
         .stdin(Stdio::null())
         .stdout(log.try_clone().expect("the log file again"))
         .stderr(log);
     let child = command.spawn();
-    Running(child.unwrap_or_else(|error| panic!("{command:?}: {error}")))
+    ChildGuard(child.unwrap_or_else(|error| panic!("{command:?}: {error}")))
 }
 
 /// A free address on this machine that the system does not assign to outgoing connections. For programs that cannot
@@ -166,9 +166,9 @@ pub fn go(source: &str) -> Result<PathBuf, String> {
     const GOPATH: &str = "/usr/share/gocode";
     let go = program("go", "golang-go")?;
     let text = fs::read_to_string(source).map_err(|error| format!("{source}: {error}"))?;
-    let home = prepared("go", &[&text], |place| {
-        fs::create_dir_all(place).map_err(|error| error.to_string())?;
-        attempt(
+    let home = cached_install("go", &[&text], |directory| {
+        fs::create_dir_all(directory).map_err(|error| error.to_string())?;
+        try_run(
             Command::new(go)
                 .env("GO111MODULE", "off")
                 .env("GOPATH", GOPATH)
@@ -177,7 +177,7 @@ pub fn go(source: &str) -> Result<PathBuf, String> {
                 .env("CGO_ENABLED", "0")
                 .arg("build")
                 .arg("-o")
-                .arg(place.join("program"))
+                .arg(directory.join("program"))
                 .arg(source),
         )
     })?;
@@ -190,19 +190,19 @@ pub fn go(source: &str) -> Result<PathBuf, String> {
 /// When it cannot be built.
 pub fn cargo(package: &str, features: &str) -> Result<PathBuf, String> {
     let (name, _) = package.split_once('@').unwrap_or((package, ""));
-    let home = prepared("cargo", &[package, features], |place| {
-        let built = place.join("built");
-        attempt(
+    let home = cached_install("cargo", &[package, features], |directory| {
+        let target_dir = directory.join("built");
+        try_run(
             Command::new("cargo")
                 // Its speed does not matter, but its build time does.
                 .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1")
-                .env("CARGO_TARGET_DIR", &built)
+                .env("CARGO_TARGET_DIR", &target_dir)
                 .args(["install", "--quiet", "--locked", "--no-track"])
                 .args(["--features", features, "--root"])
-                .arg(place)
+                .arg(directory)
                 .arg(package),
         )?;
-        fs::remove_dir_all(built).map_err(|error| error.to_string())
+        fs::remove_dir_all(target_dir).map_err(|error| error.to_string())
     })?;
     Ok(home.join("bin").join(name))
 }
@@ -212,10 +212,10 @@ pub fn cargo(package: &str, features: &str) -> Result<PathBuf, String> {
 /// # Errors
 /// When the environment cannot be created.
 pub fn python(packages: &[&str]) -> Result<PathBuf, String> {
-    let home = prepared("python", packages, |place| {
-        attempt(Command::new("python3").args(["-m", "venv"]).arg(place))?;
-        attempt(
-            Command::new(place.join("bin/python"))
+    let home = cached_install("python", packages, |directory| {
+        try_run(Command::new("python3").args(["-m", "venv"]).arg(directory))?;
+        try_run(
+            Command::new(directory.join("bin/python"))
                 .args([
                     "-m",
                     "pip",
@@ -234,52 +234,52 @@ pub fn python(packages: &[&str]) -> Result<PathBuf, String> {
 /// # Errors
 /// When they cannot be installed.
 pub fn npm(packages: &[&str]) -> Result<PathBuf, String> {
-    prepared("npm", packages, |place| {
-        fs::create_dir_all(place).map_err(|error| error.to_string())?;
-        attempt(
+    cached_install("npm", packages, |directory| {
+        fs::create_dir_all(directory).map_err(|error| error.to_string())?;
+        try_run(
             Command::new("npm")
                 .args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"])
-                .arg(place)
+                .arg(directory)
                 .args(packages),
         )
     })
 }
 
-fn attempt(command: &mut Command) -> Result<(), String> {
+fn try_run(command: &mut Command) -> Result<(), String> {
     let output = command
         .output()
         .map_err(|error| format!("{command:?}: {error}"))?;
     if output.status.success() {
         Ok(())
     } else {
-        Err(format!("{command:?}: {}", printed(&output)))
+        Err(format!("{command:?}: {}", combined_output(&output)))
     }
 }
 
-/// A directory that `make` has filled, now or in an earlier run. Concurrent processes wait for each other, and a failed
+/// A directory that `install` has filled, now or in an earlier run. Concurrent processes wait for each other, and a failed
 /// attempt leaves nothing that looks complete.
-fn prepared(
+fn cached_install(
     kind: &str,
     packages: &[&str],
-    make: impl FnOnce(&Path) -> Result<(), String>,
+    install: impl FnOnce(&Path) -> Result<(), String>,
 ) -> Result<PathBuf, String> {
     let mut hasher = DefaultHasher::new();
     packages.hash(&mut hasher);
     let cache = cache_directory();
-    let place = cache.join(format!("{kind}-{:016x}", hasher.finish()));
-    let text = |error: std::io::Error| format!("{}: {error}", cache.display());
-    fs::create_dir_all(&cache).map_err(text)?;
-    let lock = File::create(place.with_extension("lock")).map_err(text)?;
-    lock.lock().map_err(text)?;
-    let stamp = place.join("complete");
+    let directory = cache.join(format!("{kind}-{:016x}", hasher.finish()));
+    let describe = |error: std::io::Error| format!("{}: {error}", cache.display());
+    fs::create_dir_all(&cache).map_err(describe)?;
+    let lock = File::create(directory.with_extension("lock")).map_err(describe)?;
+    lock.lock().map_err(describe)?;
+    let stamp = directory.join("complete");
     if !stamp.is_file() {
-        if place.exists() {
-            fs::remove_dir_all(&place).map_err(text)?;
+        if directory.exists() {
+            fs::remove_dir_all(&directory).map_err(describe)?;
         }
-        make(&place)?;
-        fs::write(stamp, packages.join("\n")).map_err(text)?;
+        install(&directory)?;
+        fs::write(stamp, packages.join("\n")).map_err(describe)?;
     }
-    Ok(place)
+    Ok(directory)
 }
 
 /// `$XDG_CACHE_HOME/hyperbytedb/tools`, outside the source tree.

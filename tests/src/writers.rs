@@ -11,36 +11,36 @@ use crate::Client;
 /// Threads that write numbered batches until they are stopped.
 #[derive(Debug)]
 pub struct Writers {
-    shared: Arc<Shared>,
+    shared: Arc<WriterState>,
     threads: Vec<JoinHandle<()>>,
 }
 
 #[derive(Debug, Default)]
-struct Shared {
-    stops: AtomicBool,
-    next: AtomicU64,
-    written: Mutex<Written>,
+struct WriterState {
+    stopping: AtomicBool,
+    next_batch: AtomicU64,
+    results: Mutex<WriteResults>,
 }
 
 /// The results of all writes.
 #[derive(Debug, Default, Clone)]
-pub struct Written {
+pub struct WriteResults {
     /// The numbers of the acknowledged batches.
     pub acknowledged: BTreeSet<u64>,
     /// The latencies of the acknowledged batches.
-    pub times: Vec<Duration>,
+    pub latencies: Vec<Duration>,
     /// Responses other than 204, and requests without a response.
-    pub failed: Vec<String>,
+    pub failures: Vec<String>,
 }
 
-impl Written {
+impl WriteResults {
     /// The latency of the given percentile.
     #[must_use]
     pub fn percentile(&self, percent: usize) -> Duration {
-        let mut times = self.times.clone();
-        times.sort_unstable();
-        let at = (times.len() * percent / 100).min(times.len().saturating_sub(1));
-        times.get(at).copied().unwrap_or_default()
+        let mut latencies = self.latencies.clone();
+        latencies.sort_unstable();
+        let index = (latencies.len() * percent / 100).min(latencies.len().saturating_sub(1));
+        latencies.get(index).copied().unwrap_or_default()
     }
 }
 
@@ -54,30 +54,30 @@ impl Writers {
         database: &str,
         lines: impl Fn(usize, u64) -> String + Send + Sync + Clone + 'static,
     ) -> Self {
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(WriterState::default());
         let threads = (0..count).map(|writer| {
             let (shared, lines) = (shared.clone(), lines.clone());
             let (urls, database) = (urls.to_vec(), database.to_string());
             thread::spawn(move || {
                 let clients: Vec<Client> = urls.iter().map(|url| Client::new(url)).collect();
-                let mut at = writer;
-                while !shared.stops.load(Ordering::SeqCst) {
-                    let number = shared.next.fetch_add(1, Ordering::SeqCst) + 1;
-                    let began = Instant::now();
-                    let sent =
-                        clients[at % clients.len()].try_write(&database, &lines(writer, number));
-                    let took = began.elapsed();
-                    let mut written = shared.written();
-                    match sent {
+                let mut server = writer;
+                while !shared.stopping.load(Ordering::SeqCst) {
+                    let number = shared.next_batch.fetch_add(1, Ordering::SeqCst) + 1;
+                    let start = Instant::now();
+                    let result = clients[server % clients.len()]
+                        .try_write(&database, &lines(writer, number));
+                    let latency = start.elapsed();
+                    let mut results = shared.results();
+                    match result {
                         Ok(reply) if reply.status == 204 => {
-                            written.acknowledged.insert(number);
-                            written.times.push(took);
+                            results.acknowledged.insert(number);
+                            results.latencies.push(latency);
                             continue;
                         }
-                        Ok(reply) => written.failed.push(reply.text()),
-                        Err(error) => written.failed.push(error.to_string()),
+                        Ok(reply) => results.failures.push(reply.text()),
+                        Err(error) => results.failures.push(error.to_string()),
                     }
-                    at += 1;
+                    server += 1;
                 }
             })
         });
@@ -90,37 +90,40 @@ impl Writers {
     /// The number of batches acknowledged so far.
     #[must_use]
     pub fn acknowledged(&self) -> usize {
-        self.shared.written().acknowledged.len()
+        self.shared.results().acknowledged.len()
     }
 
-    /// Lets the writers continue for `time`; panics if no batch is acknowledged during it.
-    pub fn go_on_for(&self, time: Duration) {
+    /// Lets the writers continue for `duration`; panics if no batch is acknowledged during it.
+    pub fn run_for(&self, duration: Duration) {
         let before = self.acknowledged();
-        thread::sleep(time);
+        thread::sleep(duration);
         let after = self.acknowledged();
-        assert!(after > before, "no write was acknowledged within {time:?}");
+        assert!(
+            after > before,
+            "no write was acknowledged within {duration:?}"
+        );
     }
 
     /// Stops the writers and returns the results.
     #[must_use]
-    pub fn stop(mut self) -> Written {
-        self.shared.stops.store(true, Ordering::SeqCst);
+    pub fn stop(mut self) -> WriteResults {
+        self.shared.stopping.store(true, Ordering::SeqCst);
         for thread in self.threads.drain(..) {
             thread.join().expect("a writer");
         }
-        self.shared.written().clone()
+        self.shared.results().clone()
     }
 }
 
-impl Shared {
-    fn written(&self) -> std::sync::MutexGuard<'_, Written> {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner)
+impl WriterState {
+    fn results(&self) -> std::sync::MutexGuard<'_, WriteResults> {
+        self.results.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Writers {
     fn drop(&mut self) {
         // Also stops them when the test fails.
-        self.shared.stops.store(true, Ordering::SeqCst);
+        self.shared.stopping.store(true, Ordering::SeqCst);
     }
 }

@@ -7,12 +7,12 @@ use rustls::ClientConfig;
 use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::files::{Content, TlsError};
-use crate::server::ServerFiles;
-use crate::trust::believe;
+use crate::files::{PemContents, TlsError};
+use crate::server::ServerTlsFiles;
+use crate::trust::server_verifier;
 
 /// The files in which operating systems store their trusted root certificates.
-const SYSTEM_ROOTS: [&str; 3] = [
+const SYSTEM_CA_BUNDLES: [&str; 3] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
     "/etc/ssl/cert.pem",
@@ -20,28 +20,28 @@ const SYSTEM_ROOTS: [&str; 3] = [
 
 /// The certificates that a client trusts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ClientFiles {
+pub struct ClientTlsFiles {
     /// The authorities that sign the certificates of other processes, or these certificates themselves. `None` selects
     /// the system's authorities.
     pub authorities: Option<PathBuf>,
 }
 
 /// The client's own certificate and its key.
-pub type Own = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
+pub type ClientIdentity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
-impl ClientFiles {
+impl ClientTlsFiles {
     /// The paths of all files to read.
     #[must_use]
     pub fn paths(&self) -> Vec<PathBuf> {
-        let system = || {
-            SYSTEM_ROOTS
+        let system_bundle = || {
+            SYSTEM_CA_BUNDLES
                 .map(PathBuf::from)
                 .into_iter()
                 .find(|path| path.is_file())
         };
         self.authorities
             .clone()
-            .or_else(system)
+            .or_else(system_bundle)
             .into_iter()
             .collect()
     }
@@ -51,39 +51,43 @@ impl ClientFiles {
     ///
     /// # Errors
     /// Names the file with the invalid content.
-    pub fn config(&self, content: &Content, own: Option<Own>) -> Result<ClientConfig, TlsError> {
+    pub fn config(
+        &self,
+        contents: &PemContents,
+        identity: Option<ClientIdentity>,
+    ) -> Result<ClientConfig, TlsError> {
         let path = self.paths().into_iter().next().unwrap_or_default();
-        let mut known = match path.as_os_str().is_empty() {
+        let mut trusted = match path.as_os_str().is_empty() {
             true => Vec::new(),
-            false => content.certificates(&path)?,
+            false => contents.certificates(&path)?,
         };
-        if let Some((chain, _)) = own.as_ref().filter(|_| self.authorities.is_none()) {
-            known.extend(chain.iter().cloned());
+        if let Some((chain, _)) = identity.as_ref().filter(|_| self.authorities.is_none()) {
+            trusted.extend(chain.iter().cloned());
         }
         let provider = Arc::new(ring::default_provider());
-        let verifier = believe(known, provider.clone());
-        let verifier = verifier.map_err(|error| TlsError::content(&path, error))?;
+        let verifier = server_verifier(trusted, provider.clone());
+        let verifier = verifier.map_err(|error| TlsError::invalid_content(&path, error))?;
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .map_err(|error| TlsError::content(&path, error))?
+            .map_err(|error| TlsError::invalid_content(&path, error))?
             .dangerous()
             .with_custom_certificate_verifier(verifier);
-        match own {
+        match identity {
             None => Ok(builder.with_no_client_auth()),
             Some((chain, key)) => builder
                 .with_client_auth_cert(chain, key)
-                .map_err(|error| TlsError::content(Path::new("client certificate"), error)),
+                .map_err(|error| TlsError::invalid_content(Path::new("client certificate"), error)),
         }
     }
 }
 
-impl ServerFiles {
+impl ServerTlsFiles {
     /// The process's own certificate and its key, for servers that ask clients for one.
     ///
     /// # Errors
     /// Names the file with the invalid content.
-    pub fn own(&self, content: &Content) -> Result<Own, TlsError> {
-        let chain = content.certificates(&self.certificates)?;
-        Ok((chain, content.private_key(&self.key)?))
+    pub fn client_identity(&self, contents: &PemContents) -> Result<ClientIdentity, TlsError> {
+        let chain = contents.certificates(&self.certificates)?;
+        Ok((chain, contents.private_key(&self.key)?))
     }
 }

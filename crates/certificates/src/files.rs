@@ -12,7 +12,7 @@ use crate::expiry::expires;
 
 /// The maximum number of bytes read from a file. A chain has a few thousand bytes, a system's list of trusted roots a
 /// few hundred thousand.
-const FILE_BYTES_MAX: u64 = 4 << 20;
+const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// The reason why certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -22,17 +22,17 @@ pub enum TlsError {
         path: PathBuf,
         error: std::io::Error,
     },
-    #[error("TLS: {path}: file is larger than {FILE_BYTES_MAX} bytes")]
+    #[error("TLS: {path}: file is larger than {MAX_FILE_BYTES} bytes")]
     TooLarge { path: PathBuf },
     #[error("TLS: {path}: {message}")]
-    Content { path: PathBuf, message: String },
+    InvalidContent { path: PathBuf, message: String },
     #[error("TLS: the key {key} does not match the certificate {certificates}")]
     Mismatch { certificates: PathBuf, key: PathBuf },
 }
 
 impl TlsError {
-    pub(crate) fn content(path: &Path, message: impl std::fmt::Display) -> Self {
-        TlsError::Content {
+    pub(crate) fn invalid_content(path: &Path, message: impl std::fmt::Display) -> Self {
+        TlsError::InvalidContent {
             path: path.to_path_buf(),
             message: message.to_string(),
         }
@@ -41,9 +41,9 @@ impl TlsError {
 
 /// The contents of files at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Content(Vec<(PathBuf, Vec<u8>)>);
+pub struct PemContents(Vec<(PathBuf, Vec<u8>)>);
 
-impl Content {
+impl PemContents {
     /// Reads files.
     ///
     /// # Errors
@@ -54,8 +54,8 @@ impl Content {
     }
 
     pub(crate) fn bytes(&self, path: &Path) -> &[u8] {
-        let found = self.0.iter().find(|(held, _)| held == path);
-        found.map_or(&[], |(_, bytes)| bytes)
+        let entry = self.0.iter().find(|(file_path, _)| file_path == path);
+        entry.map_or(&[], |(_, bytes)| bytes)
     }
 
     /// The certificates in a file that was read.
@@ -63,14 +63,14 @@ impl Content {
     /// # Errors
     /// When the file contains no certificate, or an invalid one.
     pub fn certificates(&self, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-        let found = CertificateDer::pem_slice_iter(self.bytes(path));
-        match found.collect::<Result<Vec<_>, pem::Error>>() {
-            Ok(found) if found.is_empty() => Err(TlsError::content(
+        let parsed = CertificateDer::pem_slice_iter(self.bytes(path));
+        match parsed.collect::<Result<Vec<_>, pem::Error>>() {
+            Ok(certificates) if certificates.is_empty() => Err(TlsError::invalid_content(
                 path,
                 "no certificate found (PEM: -----BEGIN CERTIFICATE-----)",
             )),
-            Ok(found) => Ok(found),
-            Err(error) => Err(TlsError::content(path, error)),
+            Ok(certificates) => Ok(certificates),
+            Err(error) => Err(TlsError::invalid_content(path, error)),
         }
     }
 
@@ -91,7 +91,7 @@ impl Content {
                 }
                 error => error.to_string(),
             };
-            TlsError::content(path, message)
+            TlsError::invalid_content(path, message)
         })
     }
 
@@ -107,35 +107,35 @@ impl Content {
 }
 
 /// The earliest expiry time of several certificates, in seconds since 1970; 0 if none can be read.
-pub(crate) fn first_end(chain: &[CertificateDer<'_>]) -> i64 {
-    let ends = chain.iter().filter_map(|certificate| expires(certificate));
-    ends.min().unwrap_or_default()
+pub(crate) fn earliest_expiry(chain: &[CertificateDer<'_>]) -> i64 {
+    let expiries = chain.iter().filter_map(|certificate| expires(certificate));
+    expiries.min().unwrap_or_default()
 }
 
 /// Returns a message if the expiry time `expires`, in seconds since 1970, is in the past.
-pub(crate) fn ended(path: &Path, expires: i64) -> Option<String> {
+pub(crate) fn expired_message(path: &Path, expires: i64) -> Option<String> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = i64::try_from(now.unwrap_or_default().as_secs()).unwrap_or(i64::MAX);
-    let end =
+    let expiry =
         chrono::DateTime::from_timestamp(expires, 0).filter(|_| expires != 0 && expires <= now)?;
     Some(format!(
         "TLS: the certificate {} expired on {}: replace it",
         path.display(),
-        end.format("%Y-%m-%d %H:%M UTC")
+        expiry.format("%Y-%m-%d %H:%M UTC")
     ))
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let failed = |error| TlsError::Read {
+    let read_error = |error| TlsError::Read {
         path: path.to_path_buf(),
         error,
     };
-    let file = std::fs::File::open(path).map_err(failed)?;
+    let file = std::fs::File::open(path).map_err(read_error)?;
     let mut bytes = Vec::new();
-    file.take(FILE_BYTES_MAX + 1)
+    file.take(MAX_FILE_BYTES + 1)
         .read_to_end(&mut bytes)
-        .map_err(failed)?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
+        .map_err(read_error)?;
+    if bytes.len() as u64 > MAX_FILE_BYTES {
         return Err(TlsError::TooLarge {
             path: path.to_path_buf(),
         });
@@ -143,53 +143,53 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
     Ok(bytes)
 }
 
-fn contains(bytes: &[u8], part: &[u8]) -> bool {
-    bytes.windows(part.len()).any(|window| window == part)
+fn contains(bytes: &[u8], needle: &[u8]) -> bool {
+    bytes.windows(needle.len()).any(|window| window == needle)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn content(text: &str) -> (PathBuf, Content) {
+    fn content(text: &str) -> (PathBuf, PemContents) {
         let path = PathBuf::from("some.pem");
-        (path.clone(), Content(vec![(path, text.into())]))
+        (path.clone(), PemContents(vec![(path, text.into())]))
     }
 
     #[test]
-    fn a_file_without_what_it_should_hold_is_named() {
-        let error = Content::read(&["/nowhere/chain.pem".into()]).unwrap_err();
+    fn missing_or_invalid_file_error_names_path() {
+        let error = PemContents::read(&["/nowhere/chain.pem".into()]).unwrap_err();
         assert!(error.to_string().contains("/nowhere/chain.pem"), "{error}");
-        let (path, nothing) = content("nothing");
-        let error = nothing.certificates(&path).unwrap_err().to_string();
+        let (path, empty) = content("nothing");
+        let error = empty.certificates(&path).unwrap_err().to_string();
         assert!(error.contains("some.pem: no certificate found"), "{error}");
-        let (path, broken) =
+        let (path, invalid) =
             content("-----BEGIN CERTIFICATE-----\n!!!\n-----END CERTIFICATE-----\n");
-        let error = broken.certificates(&path).unwrap_err().to_string();
+        let error = invalid.certificates(&path).unwrap_err().to_string();
         assert!(error.contains("some.pem"), "{error}");
     }
 
     #[test]
-    fn a_key_with_a_pass_phrase_is_told_apart_from_none() {
+    fn encrypted_key_and_missing_key_have_distinct_errors() {
         let (path, encrypted) = content(
             "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n",
         );
         let error = encrypted.private_key(&path).unwrap_err().to_string();
         assert!(error.contains("some.pem: the key has a passphrase"));
-        let (path, nothing) = content("");
-        let error = nothing.private_key(&path).unwrap_err().to_string();
+        let (path, empty) = content("");
+        let error = empty.private_key(&path).unwrap_err().to_string();
         assert!(error.contains("some.pem: no private key found"));
     }
 
     #[test]
-    fn a_certificate_that_has_ended_is_told() {
+    fn expired_certificate_is_reported() {
         let path = Path::new("own.pem");
-        let told = ended(path, 1_700_000_000).unwrap();
+        let message = expired_message(path, 1_700_000_000).unwrap();
         assert!(
-            told.contains("own.pem expired on 2023-11-14 22:13 UTC"),
-            "{told}"
+            message.contains("own.pem expired on 2023-11-14 22:13 UTC"),
+            "{message}"
         );
-        assert_eq!(ended(path, 0), None);
-        assert_eq!(ended(path, 32_503_680_000), None);
+        assert_eq!(expired_message(path, 0), None);
+        assert_eq!(expired_message(path, 32_503_680_000), None);
     }
 }

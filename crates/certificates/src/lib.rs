@@ -11,7 +11,7 @@ mod renewal;
 mod server;
 mod trust;
 
-pub use client::{ClientFiles, Own};
-pub use files::{Content, TlsError};
-pub use renewal::{Renewed, ignore_hangups};
-pub use server::ServerFiles;
+pub use client::{ClientIdentity, ClientTlsFiles};
+pub use files::{PemContents, TlsError};
+pub use renewal::{Reloadable, ignore_hangups};
+pub use server::ServerTlsFiles;

@@ -8,91 +8,91 @@ use std::time::Duration;
 use parking_lot::RwLock;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::files::{Content, TlsError};
+use crate::files::{PemContents, TlsError};
 
 /// The interval at which the files are checked.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-type Make<T> = Box<dyn Fn(&Content) -> Result<T, TlsError> + Send + Sync>;
+type BuildFn<T> = Box<dyn Fn(&PemContents) -> Result<T, TlsError> + Send + Sync>;
 
 /// Detects that a file was written or replaced, without reading it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Stamp {
+struct FileStamp {
     inode: u64,
     length: u64,
     /// Seconds and nanoseconds.
-    changed: (i64, i64),
+    ctime: (i64, i64),
 }
 
-impl Stamp {
+impl FileStamp {
     /// `None` while a file is missing: either it is being replaced, or `reload` reports it.
-    fn of(path: &Path) -> Option<Self> {
+    fn from_path(path: &Path) -> Option<Self> {
         let metadata = std::fs::metadata(path).ok()?;
         Some(Self {
             inode: metadata.ino(),
             length: metadata.len(),
-            changed: (metadata.ctime(), metadata.ctime_nsec()),
+            ctime: (metadata.ctime(), metadata.ctime_nsec()),
         })
     }
 
-    fn of_all(files: &[PathBuf]) -> Option<Vec<Self>> {
-        files.iter().map(|path| Self::of(path)).collect()
+    fn from_paths(files: &[PathBuf]) -> Option<Vec<Self>> {
+        files.iter().map(|path| Self::from_path(path)).collect()
     }
 }
 
 /// A value that is built from files, and rebuilt when they change.
-pub struct Renewed<T> {
+pub struct Reloadable<T> {
     files: Vec<PathBuf>,
-    make: Make<T>,
-    state: RwLock<State<T>>,
+    build: BuildFn<T>,
+    state: RwLock<ReloadState<T>>,
 }
 
-struct State<T> {
-    made: T,
+struct ReloadState<T> {
+    value: T,
     /// The files that were last loaded or rejected.
-    tried: Option<Vec<Stamp>>,
+    last_attempted: Option<Vec<FileStamp>>,
     /// The files at the last check. They are read when the next check finds them unchanged, so that no half-written
     /// file is used.
-    seen: Option<Vec<Stamp>>,
+    last_polled: Option<Vec<FileStamp>>,
 }
 
-impl<T: Clone + Send + Sync + 'static> Renewed<T> {
+impl<T: Clone + Send + Sync + 'static> Reloadable<T> {
     /// Builds the value for the first time.
     ///
     /// # Errors
     /// Names the file that cannot be used.
     pub fn load(
         files: Vec<PathBuf>,
-        make: impl Fn(&Content) -> Result<T, TlsError> + Send + Sync + 'static,
+        build: impl Fn(&PemContents) -> Result<T, TlsError> + Send + Sync + 'static,
     ) -> Result<Self, TlsError> {
         // The stamps are taken first, so that a file that changes during the read is read again.
-        let tried = Stamp::of_all(&files);
+        let last_attempted = FileStamp::from_paths(&files);
         Ok(Self {
-            state: RwLock::new(State {
-                made: make(&Content::read(&files)?)?,
-                tried,
-                seen: None,
+            state: RwLock::new(ReloadState {
+                value: build(&PemContents::read(&files)?)?,
+                last_attempted,
+                last_polled: None,
             }),
             files,
-            make: Box::new(make),
+            build: Box::new(build),
         })
     }
 
     /// The value for new connections.
     #[must_use]
     pub fn get(&self) -> T {
-        self.state.read().made.clone()
+        self.state.read().value.clone()
     }
 
     /// Loads the current files. If they cannot be used, the old value is kept.
     pub fn reload(&self) {
-        let stamps = Stamp::of_all(&self.files);
-        let made = Content::read(&self.files).and_then(|content| (self.make)(&content));
+        let stamps = FileStamp::from_paths(&self.files);
+        let result = PemContents::read(&self.files).and_then(|content| (self.build)(&content));
         let mut state = self.state.write();
-        state.tried = stamps;
-        match made {
-            Ok(made) => {
-                state.made = made;
+        state.last_attempted = stamps;
+        match result {
+            Ok(value) => {
+                state.value = value;
                 tracing::info!("certificates reloaded");
             }
             Err(error) => {
@@ -102,36 +102,36 @@ impl<T: Clone + Send + Sync + 'static> Renewed<T> {
     }
 
     /// Reloads the files if they have changed and then stayed the same between two checks.
-    pub fn look(&self) {
-        let Some(stamps) = Stamp::of_all(&self.files) else {
+    pub fn reload_if_changed(&self) {
+        let Some(stamps) = FileStamp::from_paths(&self.files) else {
             return;
         };
-        let is_settled = {
+        let should_reload = {
             let mut state = self.state.write();
-            let seen = state.seen.replace(stamps.clone());
-            seen.as_ref() == Some(&stamps) && state.tried.as_ref() != Some(&stamps)
+            let previous = state.last_polled.replace(stamps.clone());
+            previous.as_ref() == Some(&stamps) && state.last_attempted.as_ref() != Some(&stamps)
         };
-        if is_settled {
+        if should_reload {
             self.reload();
         }
     }
 
     /// Keeps the value current: reloads it on SIGHUP and when the files change. Regularly passes the current value to
     /// `observe`. Never returns.
-    pub async fn watch(self: Arc<Self>, seen: impl Fn(&T)) {
-        let mut hangup = hangups();
+    pub async fn watch(self: Arc<Self>, observe: impl Fn(&T)) {
+        let mut hangup = listen_for_hangup();
         loop {
-            seen(&self.get());
-            let told = tokio::select! {
-                () = received(&mut hangup) => true,
-                () = tokio::time::sleep(LOOK) => false,
+            observe(&self.get());
+            let is_hangup = tokio::select! {
+                () = wait_for_signal(&mut hangup) => true,
+                () = tokio::time::sleep(POLL_INTERVAL) => false,
             };
-            let own = self.clone();
-            let looked = tokio::task::spawn_blocking(move || match told {
-                true => own.reload(),
-                false => own.look(),
+            let this = self.clone();
+            let task = tokio::task::spawn_blocking(move || match is_hangup {
+                true => this.reload(),
+                false => this.reload_if_changed(),
             });
-            if let Err(error) = looked.await {
+            if let Err(error) = task.await {
                 tracing::error!(%error, "cannot check the certificate files for changes");
             }
         }
@@ -141,20 +141,20 @@ impl<T: Clone + Send + Sync + 'static> Renewed<T> {
 /// Handles SIGHUP in a process without certificates by logging that there is nothing to reload. Otherwise, a tool that
 /// renews certificates would terminate the process. Never returns.
 pub async fn ignore_hangups() {
-    let mut hangup = hangups();
+    let mut hangup = listen_for_hangup();
     loop {
-        received(&mut hangup).await;
+        wait_for_signal(&mut hangup).await;
         tracing::info!("SIGHUP: there are no certificates to reload (server.tls_enabled)");
     }
 }
 
-fn hangups() -> Option<Signal> {
+fn listen_for_hangup() -> Option<Signal> {
     signal(SignalKind::hangup())
         .inspect_err(|error| tracing::warn!(%error, "cannot install the SIGHUP handler that reloads certificates"))
         .ok()
 }
 
-async fn received(signal: &mut Option<Signal>) {
+async fn wait_for_signal(signal: &mut Option<Signal>) {
     match signal {
         Some(signal) => {
             signal.recv().await;
@@ -168,32 +168,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_taken_when_it_has_settled_and_can_be_used() {
+    fn file_is_reloaded_once_stable_and_valid() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("file");
         let write = |text: &str| std::fs::write(&file, text).unwrap();
         let path = file.clone();
         write("first");
-        let renewed = Renewed::load(vec![file.clone()], move |content| {
+        let reloadable = Reloadable::load(vec![file.clone()], move |content| {
             match content.bytes(&path) {
-                b"broken" => Err(TlsError::content(&path, "is broken")),
+                b"broken" => Err(TlsError::invalid_content(&path, "is broken")),
                 bytes => Ok(bytes.to_vec()),
             }
         });
-        let renewed = renewed.unwrap();
+        let reloadable = reloadable.unwrap();
         write("second");
-        renewed.look();
-        assert_eq!(renewed.get(), b"first");
-        renewed.look();
-        assert_eq!(renewed.get(), b"second");
+        reloadable.reload_if_changed();
+        assert_eq!(reloadable.get(), b"first");
+        reloadable.reload_if_changed();
+        assert_eq!(reloadable.get(), b"second");
         std::fs::remove_file(&file).unwrap();
-        renewed.look();
-        renewed.reload();
+        reloadable.reload_if_changed();
+        reloadable.reload();
         write("broken");
-        renewed.reload();
-        assert_eq!(renewed.get(), b"second");
+        reloadable.reload();
+        assert_eq!(reloadable.get(), b"second");
         write("third");
-        renewed.reload();
-        assert_eq!(renewed.get(), b"third");
+        reloadable.reload();
+        assert_eq!(reloadable.get(), b"third");
     }
 }

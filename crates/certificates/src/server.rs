@@ -6,11 +6,11 @@ use std::sync::Arc;
 use rustls::crypto::ring;
 use rustls::server::{ServerConfig, WebPkiClientVerifier};
 
-use crate::files::{Content, TlsError, ended, first_end};
+use crate::files::{PemContents, TlsError, earliest_expiry, expired_message};
 
 /// The paths of the certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ServerFiles {
+pub struct ServerTlsFiles {
     /// The server's certificate, followed by the intermediate certificates that lead to a root.
     pub certificates: PathBuf,
     /// The key: PKCS#8, PKCS#1 or SEC1, without a pass phrase.
@@ -19,12 +19,13 @@ pub struct ServerFiles {
     pub client_authorities: Option<PathBuf>,
 }
 
-impl ServerFiles {
+impl ServerTlsFiles {
     /// The paths of all files to read.
     #[must_use]
     pub fn paths(&self) -> Vec<PathBuf> {
-        let own = [self.certificates.clone(), self.key.clone()];
-        own.into_iter()
+        let required = [self.certificates.clone(), self.key.clone()];
+        required
+            .into_iter()
             .chain(self.client_authorities.clone())
             .collect()
     }
@@ -33,22 +34,22 @@ impl ServerFiles {
     ///
     /// # Errors
     /// Names the file with the invalid content.
-    pub fn config(&self, content: &Content) -> Result<Arc<ServerConfig>, TlsError> {
-        let chain = content.certificates(&self.certificates)?;
-        let key = content.private_key(&self.key)?;
+    pub fn config(&self, contents: &PemContents) -> Result<Arc<ServerConfig>, TlsError> {
+        let chain = contents.certificates(&self.certificates)?;
+        let key = contents.private_key(&self.key)?;
         let provider = Arc::new(ring::default_provider());
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
-            .map_err(|error| TlsError::content(&self.certificates, error))?;
+            .map_err(|error| TlsError::invalid_content(&self.certificates, error))?;
         let builder = match &self.client_authorities {
             None => builder.with_no_client_auth(),
             Some(path) => {
                 // Clients without a certificate, such as a metrics scraper, may connect as well.
-                let roots = Arc::new(content.roots(path)?);
+                let roots = Arc::new(contents.roots(path)?);
                 let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider)
                     .allow_unauthenticated()
                     .build()
-                    .map_err(|error| TlsError::content(path, error))?;
+                    .map_err(|error| TlsError::invalid_content(path, error))?;
                 builder.with_client_cert_verifier(verifier)
             }
         };
@@ -64,7 +65,7 @@ impl ServerFiles {
                 rustls::Error::General(_) => &self.key,
                 _ => &self.certificates,
             };
-            TlsError::content(path, error)
+            TlsError::invalid_content(path, error)
         })?;
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Arc::new(config))
@@ -72,13 +73,17 @@ impl ServerFiles {
 
     /// The earliest expiry time of the server's certificates, in seconds since 1970; 0 if none can be read.
     #[must_use]
-    pub fn expires(&self, content: &Content) -> i64 {
-        first_end(&content.certificates(&self.certificates).unwrap_or_default())
+    pub fn earliest_expiry(&self, contents: &PemContents) -> i64 {
+        earliest_expiry(
+            &contents
+                .certificates(&self.certificates)
+                .unwrap_or_default(),
+        )
     }
 
     /// Returns a message if one of them has expired.
     #[must_use]
-    pub fn ended(&self, expires: i64) -> Option<String> {
-        ended(&self.certificates, expires)
+    pub fn expired_message(&self, expires: i64) -> Option<String> {
+        expired_message(&self.certificates, expires)
     }
 }

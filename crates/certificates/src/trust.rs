@@ -11,20 +11,20 @@ use rustls::{DigitallySignedStruct, RootCertStore, SignatureScheme};
 /// Accepts a server whose certificate is signed by a trusted certificate, or is itself trusted. The latter holds even
 /// for a CA certificate, because `openssl req -x509` creates such certificates.
 #[derive(Debug)]
-struct Verifier {
-    known: Vec<CertificateDer<'static>>,
-    signed: Option<Arc<WebPkiServerVerifier>>,
+struct TrustVerifier {
+    trusted: Vec<CertificateDer<'static>>,
+    chain_verifier: Option<Arc<WebPkiServerVerifier>>,
     provider: Arc<CryptoProvider>,
 }
 
-pub fn believe(
-    known: Vec<CertificateDer<'static>>,
+pub fn server_verifier(
+    trusted: Vec<CertificateDer<'static>>,
     provider: Arc<CryptoProvider>,
 ) -> Result<Arc<dyn ServerCertVerifier>, rustls::client::VerifierBuilderError> {
     let mut roots = RootCertStore::empty();
     // Certificates that are not authorities can still match directly.
-    roots.add_parsable_certificates(known.iter().cloned());
-    let signed = match roots.is_empty() {
+    roots.add_parsable_certificates(trusted.iter().cloned());
+    let chain_verifier = match roots.is_empty() {
         true => None,
         false => {
             let builder =
@@ -32,14 +32,14 @@ pub fn believe(
             Some(builder.build()?)
         }
     };
-    Ok(Arc::new(Verifier {
-        known,
-        signed,
+    Ok(Arc::new(TrustVerifier {
+        trusted,
+        chain_verifier,
         provider,
     }))
 }
 
-impl ServerCertVerifier for Verifier {
+impl ServerCertVerifier for TrustVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -49,11 +49,15 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         // The handshake proves that the server has the key.
-        if self.known.iter().any(|known| known == end_entity) {
+        if self
+            .trusted
+            .iter()
+            .any(|certificate| certificate == end_entity)
+        {
             return Ok(ServerCertVerified::assertion());
         }
-        match &self.signed {
-            Some(signed) => signed.verify_server_cert(
+        match &self.chain_verifier {
+            Some(verifier) => verifier.verify_server_cert(
                 end_entity,
                 intermediates,
                 server_name,

@@ -8,21 +8,22 @@ use std::path::Path;
 use rustix::fs::Mode;
 use rustix::process::umask;
 
-const OTHERS: u32 = 0o077;
+const GROUP_AND_OTHER_BITS: u32 = 0o077;
 
 /// Makes all files and directories that this process creates from now on accessible only to its user.
-pub fn keep_private() {
-    umask(Mode::from_raw_mode(OTHERS));
+pub fn set_private_umask() {
+    umask(Mode::from_raw_mode(GROUP_AND_OTHER_BITS));
 }
 
 /// Removes other users' access to a directory and its contents, which earlier versions granted. Scans the directory
 /// only if others have access to it.
 pub fn make_private(directory: &Path) {
-    let is_open = |found: &fs::Metadata| found.permissions().mode() & OTHERS != 0;
-    if !fs::metadata(directory).is_ok_and(|found| is_open(&found)) {
+    let is_shared =
+        |metadata: &fs::Metadata| metadata.permissions().mode() & GROUP_AND_OTHER_BITS != 0;
+    if !fs::metadata(directory).is_ok_and(|metadata| is_shared(&metadata)) {
         return;
     }
-    if let Err(error) = close(directory) {
+    if let Err(error) = restrict_permissions(directory) {
         tracing::warn!(
             directory = %directory.display(),
             %error,
@@ -33,18 +34,18 @@ pub fn make_private(directory: &Path) {
 
 /// The directory itself comes last: if the scan is interrupted, the next start repeats it. Entries that cannot be
 /// changed, such as root's `lost+found`, are protected by their directory.
-fn close(directory: &Path) -> io::Result<()> {
+fn restrict_permissions(directory: &Path) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let kind = entry.file_type()?;
-        let closed = match () {
-            () if kind.is_dir() => close(&entry.path()),
+        let result = match () {
+            () if kind.is_dir() => restrict_permissions(&entry.path()),
             () if kind.is_file() => {
                 fs::set_permissions(entry.path(), Permissions::from_mode(0o600))
             }
             () => Ok(()),
         };
-        if let Err(error) = closed {
+        if let Err(error) = result {
             tracing::debug!(path = %entry.path().display(), %error, "cannot restrict permissions");
         }
     }

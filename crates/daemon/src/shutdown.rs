@@ -3,7 +3,7 @@
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Waits for SIGTERM or SIGINT.
-pub async fn signalled() {
+pub async fn wait_for_signal() {
     let wait = |kind| async move {
         match signal(kind) {
             Ok(mut signal) => {

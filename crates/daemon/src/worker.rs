@@ -12,10 +12,10 @@ pub trait Worker: Send + 'static {
     const NAME: &'static str;
 
     /// Runs one iteration. It may be cancelled at any await point.
-    fn work(&mut self) -> impl Future<Output = ()> + Send;
+    fn run_once(&mut self) -> impl Future<Output = ()> + Send;
 
     /// Waits until the next iteration is due.
-    fn rest(&mut self) -> impl Future<Output = ()> + Send;
+    fn wait_until_due(&mut self) -> impl Future<Output = ()> + Send;
 }
 
 /// The names of workers that panicked. Cheap to clone.
@@ -59,8 +59,8 @@ impl Workers {
             let name = W::NAME;
             let _on_panic = PanicReport { name, panicked };
             loop {
-                worker.work().await;
-                worker.rest().await;
+                worker.run_once().await;
+                worker.wait_until_due().await;
             }
         });
     }
@@ -82,54 +82,54 @@ mod tests {
     use super::*;
     use tokio::sync::mpsc;
 
-    struct Well(mpsc::UnboundedSender<()>);
+    struct HealthyWorker(mpsc::UnboundedSender<()>);
 
-    impl Worker for Well {
+    impl Worker for HealthyWorker {
         const NAME: &'static str = "healthy";
 
-        async fn work(&mut self) {
+        async fn run_once(&mut self) {
             let _closed = self.0.send(());
         }
 
-        async fn rest(&mut self) {
+        async fn wait_until_due(&mut self) {
             tokio::task::yield_now().await;
         }
     }
 
-    struct Ill {
+    struct PanickingWorker {
         /// Closes when the worker dies.
         _alive: mpsc::UnboundedSender<()>,
     }
 
-    impl Worker for Ill {
+    impl Worker for PanickingWorker {
         const NAME: &'static str = "panicking";
 
-        async fn work(&mut self) {
+        async fn run_once(&mut self) {
             tokio::task::yield_now().await;
             panic!("deliberate test panic");
         }
 
-        async fn rest(&mut self) {}
+        async fn wait_until_due(&mut self) {}
     }
 
     #[tokio::test]
-    async fn the_death_of_a_worker_shows_and_its_end_does_not() {
+    async fn panic_is_reported_but_normal_stop_is_not() {
         let mut workers = Workers::default();
         let panicked = workers.panicked();
-        let (sender, mut worked) = mpsc::unbounded_channel();
-        workers.start(Well(sender));
-        assert!(worked.recv().await.is_some());
-        assert!(worked.recv().await.is_some());
-        let (sender, mut died) = mpsc::unbounded_channel();
-        workers.start(Ill { _alive: sender });
-        assert!(died.recv().await.is_none());
+        let (sender, mut iterations) = mpsc::unbounded_channel();
+        workers.start(HealthyWorker(sender));
+        assert!(iterations.recv().await.is_some());
+        assert!(iterations.recv().await.is_some());
+        let (sender, mut alive) = mpsc::unbounded_channel();
+        workers.start(PanickingWorker { _alive: sender });
+        assert!(alive.recv().await.is_none());
         // The worker's fields are dropped before its name is recorded.
         while panicked.first().is_none() {
             tokio::task::yield_now().await;
         }
         assert_eq!(panicked.first(), Some("panicking"));
         workers.stop().await;
-        while worked.recv().await.is_some() {}
+        while iterations.recv().await.is_some() {}
         assert_eq!(*panicked.0.lock(), ["panicking"]);
     }
 }

@@ -10,120 +10,128 @@ use rocksdb::{ErrorKind, InfoLogger, LogLevel};
 /// Records are stored in blocks, and none crosses the end of a block.
 const BLOCK_BYTES: usize = 32_768;
 /// The length of a record's header: checksum, length and type.
-const HEAD_BYTES: usize = 7;
+const HEADER_BYTES: usize = 7;
 /// The offset of the type byte. The checksum covers the record from here on.
-const TYPE: usize = 6;
+const TYPE_OFFSET: usize = 6;
 /// Types of records in recycled files. HyperbyteDB has no such files.
-const REUSED: [u8; 6] = [5, 6, 7, 8, 11, 131];
+const RECYCLABLE_TYPES: [u8; 6] = [5, 6, 7, 8, 11, 131];
 /// The type of a complete record.
-const FULL: u8 = 1;
+const FULL_TYPE: u8 = 1;
 /// The types of complete records and of fragments.
-const WRITTEN: std::ops::RangeInclusive<u8> = FULL..=4;
+const DATA_TYPES: std::ops::RangeInclusive<u8> = FULL_TYPE..=4;
 /// Added to each stored checksum, as RocksDB does for checksums that are stored with their data.
-const MASK: u32 = 0xA282_EAD8;
+const CRC_MASK_DELTA: u32 = 0xA282_EAD8;
 /// The file name suffix of the copy of a corrupt file.
-pub const DAMAGED: &str = ".damaged";
+pub const CORRUPT_COPY_SUFFIX: &str = ".damaged";
 
 /// The corruption found in a file.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Damage {
+pub struct LogCorruption {
     /// A corrupt record is followed by intact ones. Corruption at the end may be a write that a crash interrupted.
-    pub is_within: bool,
+    pub is_mid_file: bool,
     /// Offsets of records with a type of recycled files in a file that is not recycled. RocksDB 11 checks the type
     /// before the checksum, and reads such a record again and again.
-    pub endless: Vec<u64>,
+    pub looping_offsets: Vec<u64>,
 }
 
 /// Checks a file for corruption.
 ///
 /// # Errors
 /// When the file cannot be read.
-pub fn damage_of(path: &Path) -> io::Result<Damage> {
+pub fn find_corruption(path: &Path) -> io::Result<LogCorruption> {
     let mut file = File::open(path)?;
     let mut block = Vec::with_capacity(BLOCK_BYTES);
-    let mut damage = Damage::default();
-    let (mut begin, mut is_first, mut is_broken) = (0_u64, true, false);
+    let mut corruption = LogCorruption::default();
+    let (mut block_offset, mut is_first, mut saw_corrupt_record) = (0_u64, true, false);
     loop {
         block.clear();
-        let mut rest = (&mut file).take(BLOCK_BYTES as u64);
-        if rest.read_to_end(&mut block)? == 0 {
-            return Ok(damage);
+        let mut reader = (&mut file).take(BLOCK_BYTES as u64);
+        if reader.read_to_end(&mut block)? == 0 {
+            return Ok(corruption);
         }
-        let mut at = 0;
-        while let Some(head) = block.get(at..at + HEAD_BYTES) {
-            if !is_first && REUSED.contains(&head[TYPE]) {
-                damage.endless.push(begin + at as u64);
+        let mut offset = 0;
+        while let Some(header) = block.get(offset..offset + HEADER_BYTES) {
+            if !is_first && RECYCLABLE_TYPES.contains(&header[TYPE_OFFSET]) {
+                corruption
+                    .looping_offsets
+                    .push(block_offset + offset as u64);
             }
             is_first = false;
-            let Some(length) = length_of(&block[at..]) else {
+            let Some(length) = record_length(&block[offset..]) else {
                 // RocksDB continues with the next block. If only a length is wrong, later records of this block may be
                 // intact.
-                is_broken = true;
-                let mut behind = (at + 1..block.len()).map(|at| &block[at..]);
-                damage.is_within |= behind.any(|bytes| {
-                    let may_begin = bytes.get(TYPE).is_some_and(|kind| WRITTEN.contains(kind));
-                    may_begin && length_of(bytes).is_some()
+                saw_corrupt_record = true;
+                let mut suffixes = (offset + 1..block.len()).map(|start| &block[start..]);
+                corruption.is_mid_file |= suffixes.any(|bytes| {
+                    let may_be_record = bytes
+                        .get(TYPE_OFFSET)
+                        .is_some_and(|kind| DATA_TYPES.contains(kind));
+                    may_be_record && record_length(bytes).is_some()
                 });
                 break;
             };
-            damage.is_within |= is_broken;
-            at += length;
+            corruption.is_mid_file |= saw_corrupt_record;
+            offset += length;
         }
-        begin += block.len() as u64;
+        block_offset += block.len() as u64;
     }
 }
 
 /// The length of an intact record with its header; `None` if the record is corrupt.
-fn length_of(bytes: &[u8]) -> Option<usize> {
-    let head = bytes.get(..HEAD_BYTES)?;
-    let length = HEAD_BYTES + usize::from(u16::from_le_bytes([head[4], head[5]]));
-    let covered = bytes.get(TYPE..length)?;
-    let sum = crc32c::crc32c(covered).rotate_right(15).wrapping_add(MASK);
-    head.starts_with(&sum.to_le_bytes()).then_some(length)
+fn record_length(bytes: &[u8]) -> Option<usize> {
+    let header = bytes.get(..HEADER_BYTES)?;
+    let length = HEADER_BYTES + usize::from(u16::from_le_bytes([header[4], header[5]]));
+    let covered = bytes.get(TYPE_OFFSET..length)?;
+    let checksum = crc32c::crc32c(covered)
+        .rotate_right(15)
+        .wrapping_add(CRC_MASK_DELTA);
+    header
+        .starts_with(&checksum.to_le_bytes())
+        .then_some(length)
 }
 
 /// The corrupt log files of a directory.
 ///
 /// # Errors
 /// When a file cannot be read.
-pub fn damaged_in(directory: &Path) -> io::Result<Vec<(PathBuf, Damage)>> {
-    let mut found = Vec::new();
+pub fn find_corrupt_files(directory: &Path) -> io::Result<Vec<(PathBuf, LogCorruption)>> {
+    let mut corrupt_files = Vec::new();
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let is_manifest = entry
             .file_name()
             .as_encoded_bytes()
             .starts_with(b"MANIFEST");
         let path = entry.path();
-        if is_manifest || path.extension().is_some_and(|ending| ending == "log") {
-            let damage = damage_of(&path)?;
-            if damage != Damage::default() {
-                found.push((path, damage));
+        if is_manifest || path.extension().is_some_and(|extension| extension == "log") {
+            let corruption = find_corruption(&path)?;
+            if corruption != LogCorruption::default() {
+                corrupt_files.push((path, corruption));
             }
         }
     }
-    Ok(found)
+    Ok(corrupt_files)
 }
 
 /// Copies a corrupt file, then changes the records that RocksDB would read forever, so that it skips them.
 ///
 /// # Errors
 /// When the copy or the file cannot be written.
-pub fn keep_and_mend(path: &Path, damage: &Damage) -> io::Result<()> {
+pub fn back_up_and_repair(path: &Path, corruption: &LogCorruption) -> io::Result<()> {
     let mut copy = path.as_os_str().to_owned();
-    copy.push(DAMAGED);
+    copy.push(CORRUPT_COPY_SUFFIX);
     fs::copy(path, copy)?;
     let mut file = File::options().write(true).open(path)?;
-    for at in &damage.endless {
+    for offset in &corruption.looping_offsets {
         // With this type RocksDB checks the checksum, which no longer matches.
-        file.seek(SeekFrom::Start(at + TYPE as u64))?;
-        file.write_all(&[FULL])?;
+        file.seek(SeekFrom::Start(offset + TYPE_OFFSET as u64))?;
+        file.write_all(&[FULL_TYPE])?;
     }
     file.sync_all()
 }
 
 /// Returns true if RocksDB rejects a database because its files are corrupt.
 #[must_use]
-pub fn reports_damage(error: &rocksdb::Error) -> bool {
+pub fn is_corruption_error(error: &rocksdb::Error) -> bool {
     // An I/O error with this text concerns a file that the database's own list names.
     let is_missing = || error.to_string().contains("No such file or directory");
     error.kind() == ErrorKind::Corruption || is_missing()
@@ -131,7 +139,7 @@ pub fn reports_damage(error: &rocksdb::Error) -> bool {
 
 /// Returns true if another process has the database open.
 #[must_use]
-pub fn reports_lock(error: &rocksdb::Error) -> bool {
+pub fn is_lock_error(error: &rocksdb::Error) -> bool {
     let message = error.to_string();
     error.kind() == ErrorKind::IOError && message.contains("/LOCK: ")
 }
@@ -141,9 +149,9 @@ pub fn reports_lock(error: &rocksdb::Error) -> bool {
 #[must_use]
 pub fn logger(database: &Path) -> InfoLogger {
     let database = database.display().to_string();
-    InfoLogger::new_callback_logger(LogLevel::Warn, move |level, text| match level {
-        LogLevel::Warn => tracing::warn!(database, "RocksDB: {text}"),
-        LogLevel::Error | LogLevel::Fatal => tracing::error!(database, "RocksDB: {text}"),
+    InfoLogger::new_callback_logger(LogLevel::Warn, move |level, message| match level {
+        LogLevel::Warn => tracing::warn!(database, "RocksDB: {message}"),
+        LogLevel::Error | LogLevel::Fatal => tracing::error!(database, "RocksDB: {message}"),
         LogLevel::Debug | LogLevel::Info | LogLevel::Header => {}
     })
 }
@@ -156,57 +164,69 @@ mod tests {
     fn record(kind: u8, bytes: usize) -> Vec<u8> {
         let mut covered = vec![7; bytes + 1];
         covered[0] = kind;
-        let sum = crc32c::crc32c(&covered).rotate_right(15).wrapping_add(MASK);
+        let checksum = crc32c::crc32c(&covered)
+            .rotate_right(15)
+            .wrapping_add(CRC_MASK_DELTA);
         let length = u16::try_from(bytes).unwrap();
-        [&sum.to_le_bytes()[..], &length.to_le_bytes(), &covered].concat()
+        [&checksum.to_le_bytes()[..], &length.to_le_bytes(), &covered].concat()
     }
 
-    fn look(bytes: &[u8]) -> Damage {
+    fn check_bytes(bytes: &[u8]) -> LogCorruption {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("log");
         fs::write(&path, bytes).unwrap();
-        damage_of(&path).unwrap()
+        find_corruption(&path).unwrap()
     }
 
     #[test]
-    fn damage_is_told_from_a_write_that_was_broken_off() {
+    fn corruption_is_distinguished_from_torn_write() {
         // The rest of the block is too short for a header.
-        let rest = BLOCK_BYTES - 2 * HEAD_BYTES - 100 - 3;
-        let whole = [record(1, 100), record(2, rest), vec![0; 3], record(4, 9)].concat();
-        assert_eq!(look(&whole), Damage::default());
-        assert_eq!(look(&whole[..107 + HEAD_BYTES + rest]), Damage::default());
-        for cut in [0, 3, 50, 107, 120, 5000] {
-            assert_eq!(look(&whole[..cut]), Damage::default(), "{cut}");
+        let rest = BLOCK_BYTES - 2 * HEADER_BYTES - 100 - 3;
+        let intact = [record(1, 100), record(2, rest), vec![0; 3], record(4, 9)].concat();
+        assert_eq!(check_bytes(&intact), LogCorruption::default());
+        assert_eq!(
+            check_bytes(&intact[..107 + HEADER_BYTES + rest]),
+            LogCorruption::default()
+        );
+        for length in [0, 3, 50, 107, 120, 5000] {
+            assert_eq!(
+                check_bytes(&intact[..length]),
+                LogCorruption::default(),
+                "{length}"
+            );
         }
         // Corrupts the content, the checksum and the length. After a wrong length, the next record does not begin
         // where it seems to.
-        for at in [50, 1, 4, 5] {
-            let mut flipped = whole.clone();
-            flipped[at] ^= 1;
-            assert!(look(&flipped).is_within, "{at}");
+        for offset in [50, 1, 4, 5] {
+            let mut flipped = intact.clone();
+            flipped[offset] ^= 1;
+            assert!(check_bytes(&flipped).is_mid_file, "{offset}");
         }
-        let mut zeros = whole;
+        let mut zeros = intact;
         zeros[..4096].fill(0);
-        assert!(look(&zeros).is_within);
+        assert!(check_bytes(&zeros).is_mid_file);
     }
 
     #[test]
-    fn a_record_that_is_read_for_ever_is_found_and_mended() {
-        let reused = [record(1, 10), record(5, 10), record(1, 3)].concat();
-        assert_eq!(look(&reused).endless, [17]);
+    fn looping_record_is_found_and_repaired() {
+        let recyclable = [record(1, 10), record(5, 10), record(1, 3)].concat();
+        assert_eq!(check_bytes(&recyclable).looping_offsets, [17]);
         assert!(
-            look(&record(5, 10)).endless.is_empty(),
+            check_bytes(&record(5, 10)).looping_offsets.is_empty(),
             "a recycled file starts with such a record"
         );
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("000001.log");
-        fs::write(&path, &reused).unwrap();
-        let found = damaged_in(directory.path()).unwrap();
-        keep_and_mend(&path, &found[0].1).unwrap();
-        assert_eq!(damage_of(&path).unwrap().endless, Vec::<u64>::new());
+        fs::write(&path, &recyclable).unwrap();
+        let corrupt_files = find_corrupt_files(directory.path()).unwrap();
+        back_up_and_repair(&path, &corrupt_files[0].1).unwrap();
+        assert_eq!(
+            find_corruption(&path).unwrap().looping_offsets,
+            Vec::<u64>::new()
+        );
         assert_eq!(
             fs::read(directory.path().join("000001.log.damaged")).unwrap(),
-            reused
+            recyclable
         );
     }
 }

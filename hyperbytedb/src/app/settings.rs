@@ -3,20 +3,20 @@
 
 use std::time::Duration;
 
-use auth::{AuthSettings, Exposed};
+use auth::{AuthSettings, PublicRoutes};
 use config::origins::AllowedOrigins;
 use config::{Config, Server};
-use http_server::layers::{OriginPolicy, Peers, ReceiveLimits, ShedLimits};
-use http_server::server::{Limits, Settings};
+use http_server::layers::{OriginPolicy, PeerAuth, ReceiveLimits, ShedLimits};
+use http_server::server::{ConnectionTimeouts, ServerSettings};
 use points::line_protocol::Precision;
-use query::read::Executor;
-use services::statement_summary::Statements;
+use query::read::ExecutorChoice;
+use services::statement_summary::StatementRecorder;
 use services::{subscriber, udp};
 
 /// Requests that run at one time on any machine: one that waits in line costs a third more
 /// than one that waits in the log's batch, and hundreds of clients with a line each are
 /// usual (`docs/benchmarks.md`, small writes).
-const RUNNING_MIN: usize = 256;
+const MIN_CONCURRENT_REQUESTS: usize = 256;
 /// How many requests wait for each that may run.
 const WAITING_FACTOR: usize = 8;
 /// One in how many files that may be open is left to the storage engine.
@@ -33,8 +33,8 @@ pub fn auth(config: &Config) -> AuthSettings {
 
 /// The routes that need no credentials even if authentication is on.
 #[must_use]
-pub fn exposed(config: &Config) -> Exposed {
-    Exposed {
+pub fn exposed(config: &Config) -> PublicRoutes {
+    PublicRoutes {
         metrics: !config.metrics.require_auth,
         statements: !config.statement_summary.require_auth,
     }
@@ -42,27 +42,28 @@ pub fn exposed(config: &Config) -> Exposed {
 
 /// The criteria by which peers are authenticated.
 #[must_use]
-pub fn peers(config: &Config) -> Peers {
-    Peers {
+pub fn peers(config: &Config) -> PeerAuth {
+    PeerAuth {
         secret: config.cluster.secret.clone(),
-        certificates: !config.server.tls_client_ca_path.is_empty(),
-        auth: config.auth.enabled,
+        trusts_certificates: !config.server.tls_client_ca_path.is_empty(),
+        auth_enabled: config.auth.enabled,
     }
 }
 
 /// The settings of the UDP listener, if it is on.
 #[must_use]
-pub fn udp(config: &Config) -> Option<udp::Settings> {
+pub fn udp(config: &Config) -> Option<udp::UdpSettings> {
     let keys = &config.udp;
     let policy = &keys.retention_policy;
-    keys.enabled.then(|| udp::Settings {
+    keys.enabled.then(|| udp::UdpSettings {
         address: keys.bind_address.clone(),
         database: keys.database.clone(),
         policy: (!policy.is_empty()).then(|| policy.clone()),
         precision: Precision::parse(&keys.precision).unwrap_or_default(),
         batch_points: keys.batch_size,
         batches_pending: keys.batch_pending,
-        batch_timeout: config::duration(&keys.batch_timeout).unwrap_or(Duration::from_secs(1)),
+        batch_timeout: config::parse_positive_duration(&keys.batch_timeout)
+            .unwrap_or(Duration::from_secs(1)),
         read_buffer_bytes: keys.read_buffer,
         unsigned: config.write.unsigned_integers,
     })
@@ -70,10 +71,10 @@ pub fn udp(config: &Config) -> Option<udp::Settings> {
 
 /// The settings of deliveries to subscribers, if these are on.
 #[must_use]
-pub fn subscriptions(config: &Config) -> Option<subscriber::Settings> {
+pub fn subscriptions(config: &Config) -> Option<subscriber::DeliverySettings> {
     let keys = &config.subscriptions;
-    let time = |text: &str| config::duration(text).unwrap_or_default();
-    keys.enabled.then(|| subscriber::Settings {
+    let time = |text: &str| config::parse_positive_duration(text).unwrap_or_default();
+    keys.enabled.then(|| subscriber::DeliverySettings {
         buffer_bytes_max: keys.buffer_max_mb << 20,
         buffer_age_max: time(&keys.buffer_max_age),
         timeout: time(&keys.timeout),
@@ -83,23 +84,24 @@ pub fn subscriptions(config: &Config) -> Option<subscriber::Settings> {
 
 /// The settings of continuous queries, if these are on.
 #[must_use]
-pub fn continuous(config: &Config) -> Option<continuous_queries::Settings> {
+pub fn continuous(config: &Config) -> Option<continuous_queries::ContinuousQuerySettings> {
     let keys = &config.continuous_queries;
-    let time = |text: &str| config::duration(text).unwrap_or_default();
-    keys.enabled.then(|| continuous_queries::Settings {
-        run_interval: time(&keys.run_interval),
-        concurrent_max: keys.max_concurrent,
-        timeout: config::duration(&keys.timeout),
-        catch_up_max: time(&keys.catch_up_max),
-    })
+    let time = |text: &str| config::parse_positive_duration(text).unwrap_or_default();
+    keys.enabled
+        .then(|| continuous_queries::ContinuousQuerySettings {
+            run_interval: time(&keys.run_interval),
+            max_concurrent: keys.max_concurrent,
+            timeout: config::parse_positive_duration(&keys.timeout),
+            catch_up_max: time(&keys.catch_up_max),
+        })
 }
 
 /// The observer of statements, with its settings.
 #[must_use]
-pub fn statements(config: &Config) -> Statements {
+pub fn statements(config: &Config) -> StatementRecorder {
     let summary = &config.statement_summary;
     let slow = config.logging.slow_query_ms;
-    Statements::new(
+    StatementRecorder::new(
         summary.enabled.then_some(summary.max_entries),
         (slow > 0).then(|| Duration::from_millis(slow)),
     )
@@ -107,17 +109,17 @@ pub fn statements(config: &Config) -> Statements {
 
 /// How connections are taken; `open_files` may be open at one time.
 #[must_use]
-pub fn connections(server: &Server, open_files: usize) -> Settings {
-    Settings {
+pub fn connections(server: &Server, open_files: usize) -> ServerSettings {
+    ServerSettings {
         connections_max: server
             .max_connections
             .min(open_files - open_files / FILES_SHARE)
             .max(1),
         head_bytes_max: server.max_header_bytes,
-        limits: Limits {
+        limits: ConnectionTimeouts {
             head: Duration::from_secs(server.header_timeout_secs),
             idle: Duration::from_secs(server.idle_timeout_secs),
-            reader: Duration::from_secs(server.body_timeout_secs),
+            write_stall: Duration::from_secs(server.body_timeout_secs),
         },
         tls: server.tls_files(),
     }
@@ -141,7 +143,7 @@ pub fn bodies(server: &Server, peer_body_bytes_max: usize) -> ReceiveLimits {
         body_bytes_max: server.max_body_size_bytes,
         peer_body_bytes_max,
         memory_bytes_max: server.body_memory_max_mb << 20,
-        stall: Duration::from_secs(server.body_timeout_secs),
+        read_timeout: Duration::from_secs(server.body_timeout_secs),
     }
 }
 
@@ -151,7 +153,7 @@ pub fn concurrency(server: &Server) -> ShedLimits {
     let running_max = match server.max_concurrent_requests {
         0 => {
             let cores = std::thread::available_parallelism().map_or(1, usize::from);
-            (16 * cores).max(RUNNING_MIN)
+            (16 * cores).max(MIN_CONCURRENT_REQUESTS)
         }
         limit => limit,
     };
@@ -164,10 +166,10 @@ pub fn concurrency(server: &Server) -> ShedLimits {
 
 /// The executor that is forced, if one is.
 #[must_use]
-pub fn executor(config: &Config) -> Executor {
+pub fn executor(config: &Config) -> ExecutorChoice {
     match config.query.executor.as_str() {
-        "direct" => Executor::Direct,
-        "clickhouse" => Executor::ClickHouse,
-        _ => Executor::Auto,
+        "direct" => ExecutorChoice::Direct,
+        "clickhouse" => ExecutorChoice::ClickHouse,
+        _ => ExecutorChoice::Auto,
     }
 }

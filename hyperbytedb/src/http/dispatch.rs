@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use continuous_queries::ContinuousList;
+use continuous_queries::ContinuousQueryList;
 use daemon::worker::PanickedWorkers;
 use http_server::layers::{Authorize, UnknownPage};
 use hyper::header::ORIGIN;
@@ -17,34 +17,34 @@ use hyper::{Method, Request, StatusCode};
 use mirror::MirrorStatus;
 use replication::Cluster;
 use services::migration::MigrationService;
-use services::monitor::metrics::Scrape;
-use services::monitor::{Diagnostics, Statistics, vars};
-use services::statement_summary::Statements;
+use services::monitor::metrics::ScrapeHandler;
+use services::monitor::{Diagnostics, Statistics, debug_vars};
+use services::statement_summary::StatementRecorder;
 use services::statements::QueryService;
 use services::write::WriteService;
 use storage::Engine;
 use tower::Service;
 
-use super::admin::backup::Backups;
-use super::admin::compaction::{self, Compactions};
+use super::admin::backup::ActiveBackups;
+use super::admin::compaction::{self, CompactionQueue};
 use super::admin::{backup, cardinality, cluster, files, import, migration, monitoring};
 use super::common::compress::compress;
 use super::common::cors;
 use super::common::error::HttpError;
-use super::common::format::Format;
-use super::common::request::{Admitted, Received};
-use super::common::response::{Answer, json, no_content};
-use super::route_table::{self, Action, Route};
+use super::common::format::ResponseFormat;
+use super::common::request::{Admission, HttpRequest};
+use super::common::response::{HttpResponse, json, no_content};
+use super::route_table::{self, Route, RouteAction};
 use super::v1::{ping, prometheus, query, write};
 use super::v2::{buckets, delete};
 use super::{console, replicate};
 
 /// The service that dispatches requests.
 #[derive(Clone)]
-pub struct Routes(Arc<Backends>);
+pub struct Dispatcher(Arc<RouteBackends>);
 
 /// The services and state behind the routes.
-pub struct Backends {
+pub struct RouteBackends {
     pub write: Authorize<WriteService>,
     pub query: Authorize<QueryService>,
     pub engine: Arc<Engine>,
@@ -52,22 +52,22 @@ pub struct Backends {
     pub cluster: Option<Arc<Cluster>>,
     pub statistics: Arc<Statistics>,
     pub diagnostics: Arc<Diagnostics>,
-    pub statements: Arc<Statements>,
-    pub continuous: ContinuousList,
-    pub compactions: Compactions,
-    pub backups: Backups,
+    pub statements: Arc<StatementRecorder>,
+    pub continuous: ContinuousQueryList,
+    pub compactions: CompactionQueue,
+    pub backups: ActiveBackups,
     pub migration: MigrationService,
     /// The background workers that panicked.
     pub panicked: PanickedWorkers,
     pub mirror: MirrorStatus,
     /// Whether the web console is enabled.
-    pub has_console: bool,
+    pub console_enabled: bool,
     /// `None` if metrics are off.
-    pub scrape: Option<Scrape>,
+    pub scrape: Option<ScrapeHandler>,
     /// The directory of the data files.
     pub data_dir: PathBuf,
     /// The maximum size of a body after decompression, in bytes.
-    pub plain_body_bytes_max: usize,
+    pub max_decompressed_body_bytes: usize,
 }
 
 /// Checks everything about a request that its head reveals, so that it can be rejected before its body arrives. The
@@ -75,23 +75,29 @@ pub struct Backends {
 ///
 /// # Errors
 /// Like the handler of the route.
-pub fn check_head(request: &Parts, admitted: &Admitted, engine: &Engine) -> Result<(), HttpError> {
-    let (identity, parameters) = (&admitted.identity, &admitted.parameters);
+pub fn check_head(
+    request: &Parts,
+    admission: &Admission,
+    engine: &Engine,
+) -> Result<(), HttpError> {
+    let (identity, parameters) = (&admission.identity, &admission.parameters);
     let route = route_table::find(request.uri.path()).ok_or(HttpError::NotFound)?;
     route.check_method(&request.method)?;
     if request.method != Method::POST {
         return Ok(());
     }
     match route.action {
-        Action::Write if route_table::brings_entries(&request.headers) => Ok(()),
-        Action::Write | Action::Import => write::check(parameters, identity, engine).map(|_| ()),
-        Action::WriteV2 => write::check_v2(parameters, identity, engine).map(|_| ()),
-        Action::QueryV2 => Err(HttpError::Flux),
-        Action::DeleteV2 => delete::check(parameters, identity, engine).map(|_| ()),
-        Action::PrometheusWrite => {
+        RouteAction::Write if route_table::has_wal_entries(&request.headers) => Ok(()),
+        RouteAction::Write | RouteAction::Import => {
+            write::check(parameters, identity, engine).map(|_| ())
+        }
+        RouteAction::WriteV2 => write::check_v2(parameters, identity, engine).map(|_| ()),
+        RouteAction::QueryV2 => Err(HttpError::FluxUnsupported),
+        RouteAction::DeleteV2 => delete::check(parameters, identity, engine).map(|_| ()),
+        RouteAction::PrometheusWrite => {
             prometheus::check_write(parameters, identity, engine).map(|_| ())
         }
-        Action::PrometheusRead => prometheus::check_read(parameters, identity).map(|_| ()),
+        RouteAction::PrometheusRead => prometheus::check_read(parameters, identity).map(|_| ()),
         _ => Ok(()),
     }
 }
@@ -108,7 +114,7 @@ pub fn count_request(path: &str, method: &Method, statistics: &Statistics) {
 }
 
 /// Counts an error response.
-pub fn count_answer(status: StatusCode, statistics: &Statistics) {
+pub fn count_response(status: StatusCode, statistics: &Statistics) {
     if status.is_client_error() {
         statistics.client_errors.add(1);
     } else if status.is_server_error() {
@@ -116,19 +122,19 @@ pub fn count_answer(status: StatusCode, statistics: &Statistics) {
     }
 }
 
-impl Routes {
+impl Dispatcher {
     /// Creates the service.
     #[must_use]
-    pub fn new(backends: Backends) -> Self {
+    pub fn new(backends: RouteBackends) -> Self {
         Self(Arc::new(backends))
     }
 }
 
-impl Backends {
-    async fn route(&self, request: Request<Bytes>) -> Result<Answer, HttpError> {
+impl RouteBackends {
+    async fn route(&self, request: Request<Bytes>) -> Result<HttpResponse, HttpError> {
         let route = route_table::find(request.uri().path()).ok_or(HttpError::NotFound)?;
-        let page = request.extensions().get::<UnknownPage>().copied();
-        let mut request = Received::new(request, self.plain_body_bytes_max);
+        let unknown_page = request.extensions().get::<UnknownPage>().copied();
+        let mut request = HttpRequest::new(request, self.max_decompressed_body_bytes);
         if request.identity.name().is_some() {
             // The body may have taken long to arrive.
             request.identity = self
@@ -136,101 +142,112 @@ impl Backends {
                 .with_schema(|schema| request.identity.refreshed(schema));
         }
         route.check_method(&request.method)?;
-        let format = Format::of(&request.headers, request.asks("pretty"));
-        let mut answer = if request.method == Method::OPTIONS {
+        let format =
+            ResponseFormat::from_headers(&request.headers, request.is_param_true("pretty"));
+        let mut response = if request.method == Method::OPTIONS {
             ping::options()
         } else {
-            let answer = self.answer(route, &mut request, page).await;
-            answer.unwrap_or_else(|error| error.answer(format))
+            let response = self.dispatch(route, &mut request, unknown_page).await;
+            response.unwrap_or_else(|error| error.to_response(format))
         };
         let headers = &request.headers;
         if let Some(origin) = headers.get(ORIGIN) {
-            cors::allow(origin.clone(), answer.headers_mut());
+            cors::allow_origin(origin.clone(), response.headers_mut());
         }
-        Ok(compress(answer, headers))
+        Ok(compress(response, headers))
     }
 
-    async fn answer(
+    async fn dispatch(
         &self,
         route: &Route,
-        request: &mut Received,
-        page: Option<UnknownPage>,
-    ) -> Result<Answer, HttpError> {
+        request: &mut HttpRequest,
+        unknown_page: Option<UnknownPage>,
+    ) -> Result<HttpResponse, HttpError> {
         let (statistics, engine) = (&self.statistics, &self.engine);
         let parameters = &request.parameters;
         if route.returns_points {
-            self.query.unguarded().check_whole()?;
+            self.query.unguarded().check_complete()?;
         }
         match route.action {
-            Action::Query => {
-                query::handle(self.query.clone(), request, page, &self.statements).await
+            RouteAction::Query => {
+                query::handle(self.query.clone(), request, unknown_page, &self.statements).await
             }
-            Action::Write if route_table::brings_entries(&request.headers) => {
+            RouteAction::Write if route_table::has_wal_entries(&request.headers) => {
                 replicate::handle(self.cluster.as_deref(), request).await
             }
-            Action::Write => write::handle(self.write.clone(), request, engine).await,
-            Action::WriteV2 => write::handle_v2(self.write.clone(), request, engine).await,
-            Action::QueryV2 => Err(HttpError::Flux),
-            Action::DeleteV2 => delete::handle(self.query.unguarded(), request, engine).await,
-            Action::BucketsV2 => {
-                Box::pin(buckets::handle_all(self.query.unguarded(), request, engine)).await
+            RouteAction::Write => write::handle(self.write.clone(), request, engine).await,
+            RouteAction::WriteV2 => write::handle_v2(self.write.clone(), request, engine).await,
+            RouteAction::QueryV2 => Err(HttpError::FluxUnsupported),
+            RouteAction::DeleteV2 => delete::handle(self.query.unguarded(), request, engine).await,
+            RouteAction::BucketsV2 => {
+                Box::pin(buckets::handle_collection(
+                    self.query.unguarded(),
+                    request,
+                    engine,
+                ))
+                .await
             }
-            Action::BucketV2 => {
-                Box::pin(buckets::handle_one(self.query.unguarded(), request, engine)).await
+            RouteAction::BucketV2 => {
+                Box::pin(buckets::handle_item(
+                    self.query.unguarded(),
+                    request,
+                    engine,
+                ))
+                .await
             }
-            Action::PrometheusWrite => {
+            RouteAction::PrometheusWrite => {
                 prometheus::write(self.write.unguarded(), request, engine).await
             }
-            Action::PrometheusRead => {
+            RouteAction::PrometheusRead => {
                 prometheus::read_samples(self.query.unguarded(), request).await
             }
-            Action::Ping => Ok(ping::ping(parameters)),
-            Action::Status => Ok(no_content()),
-            Action::Health => Ok(ping::health(engine, &self.panicked, &self.mirror)),
-            Action::Ready => Ok(ping::ready(
+            RouteAction::Ping => Ok(ping::ping(parameters)),
+            RouteAction::Status => Ok(no_content()),
+            RouteAction::Health => Ok(ping::health(engine, &self.panicked, &self.mirror)),
+            RouteAction::Ready => Ok(ping::ready(
                 engine,
                 &self.panicked,
                 &self.mirror,
                 &self.diagnostics,
             )),
-            Action::Metrics => monitoring::metrics(&request.method, self.scrape.as_ref()),
-            Action::DebugVars => {
-                let vars = vars(statistics, engine, &self.diagnostics);
+            RouteAction::Metrics => monitoring::metrics(&request.method, self.scrape.as_ref()),
+            RouteAction::DebugVars => {
+                let vars = debug_vars(statistics, engine, &self.diagnostics);
                 Ok(json(StatusCode::OK, &vars))
             }
-            Action::LogLevel => monitoring::log_level(&request.method, parameters),
-            Action::Statements => {
+            RouteAction::LogLevel => monitoring::log_level(&request.method, parameters),
+            RouteAction::Statements => {
                 monitoring::statements(&request.method, parameters, &self.statements)
             }
-            Action::ContinuousQueries => {
-                let list = tokio::task::block_in_place(|| self.continuous.json());
+            RouteAction::ContinuousQueries => {
+                let list = tokio::task::block_in_place(|| self.continuous.to_json());
                 Ok(json(StatusCode::OK, &list))
             }
-            Action::Storage => Ok(compaction::usage(engine)),
-            Action::Compact => self.compactions.handle(engine, request).await,
-            Action::Backup => self.backups.handle(engine, request).await,
-            Action::Export => backup::export(engine, request),
-            Action::Import => import::handle(self.write.clone(), request, engine).await,
-            Action::Digest => backup::digest(engine, request),
-            Action::Migration => {
+            RouteAction::Storage => Ok(compaction::usage(engine)),
+            RouteAction::Compact => self.compactions.handle(engine, request).await,
+            RouteAction::Backup => self.backups.handle(engine, request).await,
+            RouteAction::Export => backup::export(engine, request),
+            RouteAction::Import => import::handle(self.write.clone(), request, engine).await,
+            RouteAction::Digest => backup::digest(engine, request),
+            RouteAction::Migration => {
                 Box::pin(migration::handle(&self.migration, engine, request)).await
             }
-            Action::Console => console::page(&request.headers, self.has_console),
-            Action::Root => console::redirect(&request.headers, self.has_console),
-            Action::Cardinality => cardinality::count(engine, parameters),
-            Action::Files => files::list(engine, &self.data_dir, request),
+            RouteAction::Console => console::page(&request.headers, self.console_enabled),
+            RouteAction::Root => console::redirect(&request.headers, self.console_enabled),
+            RouteAction::Cardinality => cardinality::count(engine, parameters),
+            RouteAction::Files => files::list(engine, &self.data_dir, request),
             // Boxed, because otherwise the future of every request would have to reserve space for it.
-            Action::Cluster(operation) => {
+            RouteAction::Cluster(operation) => {
                 Box::pin(cluster::handle(operation, self.cluster.as_deref(), request)).await
             }
         }
     }
 }
 
-impl Service<Request<Bytes>> for Routes {
-    type Response = Answer;
+impl Service<Request<Bytes>> for Dispatcher {
+    type Response = HttpResponse;
     type Error = Infallible;
-    type Future = Pin<Box<dyn Future<Output = Result<Answer, Infallible>> + Send>>;
+    type Future = Pin<Box<dyn Future<Output = Result<HttpResponse, Infallible>> + Send>>;
 
     fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
@@ -242,11 +259,12 @@ impl Service<Request<Bytes>> for Routes {
             let statistics = &backends.statistics;
             count_request(request.uri().path(), request.method(), statistics);
             statistics.requests_active.add(1);
-            let answer = backends.route(request).await;
-            let answer = answer.unwrap_or_else(|error| error.answer(Format::default()));
-            statistics.requests_active.end();
-            count_answer(answer.status(), statistics);
-            Ok(answer)
+            let response = backends.route(request).await;
+            let response =
+                response.unwrap_or_else(|error| error.to_response(ResponseFormat::default()));
+            statistics.requests_active.decrement();
+            count_response(response.status(), statistics);
+            Ok(response)
         })
     }
 }

@@ -7,22 +7,22 @@ use proto::frame::{self, header};
 use proto::{ClusterError, ErrorCode, LogId};
 use replication::Cluster;
 use services::write::WriteError;
-use storage::{ReplicateRequest, Replicated};
+use storage::{ReplicateRequest, ReplicateResult};
 
 use super::common::error::HttpError;
-use super::common::request::Received;
-use super::common::response::{Answer, json, no_content};
+use super::common::request::HttpRequest;
+use super::common::response::{HttpResponse, json, no_content};
 
 fn malformed(message: String) -> HttpError {
     HttpError::Cluster(ClusterError::new(ErrorCode::Malformed, message))
 }
 
-fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 
-fn number(headers: &HeaderMap, name: &str) -> Result<u64, HttpError> {
-    text(headers, name)
+fn header_number(headers: &HeaderMap, name: &str) -> Result<u64, HttpError> {
+    header_text(headers, name)
         .and_then(|text| text.parse().ok())
         .ok_or_else(|| malformed(format!("the header {name} is missing or not a number")))
 }
@@ -34,8 +34,8 @@ fn number(headers: &HeaderMap, name: &str) -> Result<u64, HttpError> {
 /// When the sender is not a trusted node, the request is malformed, or nothing can be stored now.
 pub async fn handle(
     cluster: Option<&Cluster>,
-    request: &mut Received,
-) -> Result<Answer, HttpError> {
+    request: &mut HttpRequest,
+) -> Result<HttpResponse, HttpError> {
     let cluster = cluster.ok_or_else(|| {
         let message = "this node is not part of a cluster (cluster.enabled is off)";
         HttpError::Cluster(ClusterError::new(ErrorCode::WrongTarget, message))
@@ -54,25 +54,26 @@ pub async fn handle(
             message,
         )));
     }
-    let node = number(&request.headers, header::ORIGIN_NODE)?;
+    let node = header_number(&request.headers, header::ORIGIN_NODE)?;
     check_sender(cluster, &request.headers, node)?;
-    let log: LogId = text(&request.headers, header::ORIGIN_LOG)
+    let wal_id: LogId = header_text(&request.headers, header::ORIGIN_LOG)
         .and_then(|text| text.parse().ok())
         .ok_or_else(|| malformed(format!("the header {} is missing", header::ORIGIN_LOG)))?;
     let (after, through) = (
-        number(&request.headers, header::AFTER)?,
-        number(&request.headers, header::THROUGH)?,
+        header_number(&request.headers, header::AFTER)?,
+        header_number(&request.headers, header::THROUGH)?,
     );
-    let gap = text(&request.headers, header::GAP) == Some("true");
-    let body = request.body();
-    let is_compressed = text(&request.headers, CONTENT_ENCODING.as_str()) == Some(frame::ZSTD);
+    let gap = header_text(&request.headers, header::GAP) == Some("true");
+    let body = request.take_body();
+    let is_compressed =
+        header_text(&request.headers, CONTENT_ENCODING.as_str()) == Some(frame::ZSTD);
     let limit = cluster.config.body_limit_bytes();
     let entries = decode(body, is_compressed, limit).await?;
     let outcome = cluster
         .engine
         .replicate(ReplicateRequest {
             node,
-            log: log.0,
+            wal_id: wal_id.0,
             after,
             through,
             gap,
@@ -80,18 +81,18 @@ pub async fn handle(
         })
         .await
         .map_err(WriteError::Storage)?;
-    Ok(answer(cluster, outcome))
+    Ok(build_response(cluster, outcome))
 }
 
 /// Rejects entries from a node with this node's id or from another cluster, because the nodes would overwrite each
 /// other's data. A node that belongs to no cluster yet is rejected, too, since it may never join this one.
 fn check_sender(cluster: &Cluster, headers: &HeaderMap, node: u64) -> Result<(), HttpError> {
-    let refuse = |code, message: String| {
+    let reject = |code, message: String| {
         tracing::error!(node, "{message}");
         Err(HttpError::Cluster(ClusterError::new(code, message)))
     };
     if node == u64::from(cluster.config.node_id) {
-        return refuse(
+        return reject(
             ErrorCode::SameNodeId,
             format!(
                 "another node is replicating with this node's id {node}: give each node a unique \
@@ -99,21 +100,23 @@ fn check_sender(cluster: &Cluster, headers: &HeaderMap, node: u64) -> Result<(),
             ),
         );
     }
-    if !(1..=u64::from(proto::ids::NODE_ID_MAX)).contains(&node) {
+    if !(1..=u64::from(proto::ids::MAX_NODE_ID)).contains(&node) {
         return Err(malformed(format!("{node} is not a valid node id")));
     }
     let applied = cluster.engine.applied();
-    let own = applied.cluster_id.as_deref().unwrap_or_default();
-    let theirs = text(headers, header::CLUSTER).unwrap_or_default();
-    if !own.is_empty() && theirs.is_empty() {
+    let local_cluster = applied.cluster_id.as_deref().unwrap_or_default();
+    let sender_cluster = header_text(headers, header::CLUSTER).unwrap_or_default();
+    if !local_cluster.is_empty() && sender_cluster.is_empty() {
         let message = format!("node {node} does not belong to this cluster yet");
         let error = ClusterError::new(ErrorCode::NotReady, message);
         return Err(HttpError::Cluster(error));
     }
-    if !own.is_empty() && !theirs.is_empty() && own != theirs {
-        return refuse(
+    if !local_cluster.is_empty() && !sender_cluster.is_empty() && local_cluster != sender_cluster {
+        return reject(
             ErrorCode::OtherCluster,
-            format!("node {node} belongs to cluster {theirs}, but this node belongs to {own}"),
+            format!(
+                "node {node} belongs to cluster {sender_cluster}, but this node belongs to {local_cluster}"
+            ),
         );
     }
     Ok(())
@@ -125,25 +128,25 @@ async fn decode(
     limit: usize,
 ) -> Result<Vec<(u64, Bytes)>, HttpError> {
     let decoded = tokio::task::spawn_blocking(move || frame::decode(body, is_compressed, limit));
-    let decoded = decoded.await.map_err(|_| HttpError::Broken)?;
+    let decoded = decoded.await.map_err(|_| HttpError::Internal)?;
     let frames = decoded.map_err(|error| malformed(error.to_string()))?;
     let entries = frames.into_iter();
     Ok(entries.map(|frame| (frame.position, frame.entry)).collect())
 }
 
-fn answer(cluster: &Cluster, outcome: Replicated) -> Answer {
-    let (watermark, mut answer) = match outcome {
-        Replicated::Stored {
+fn build_response(cluster: &Cluster, outcome: ReplicateResult) -> HttpResponse {
+    let (watermark, mut response) = match outcome {
+        ReplicateResult::Stored {
             watermark, dropped, ..
         } => {
-            let mut answer = no_content();
+            let mut response = no_content();
             if let Some(dropped) = dropped {
-                let headers = answer.headers_mut();
+                let headers = response.headers_mut();
                 headers.insert(header::DROPPED, HeaderValue::from(dropped));
             }
-            (watermark, answer)
+            (watermark, response)
         }
-        Replicated::Behind { watermark } => {
+        ReplicateResult::Behind { watermark } => {
             let body = serde_json::json!({
                 "error": "earlier entries are missing on this node", "watermark": watermark,
             });
@@ -151,11 +154,11 @@ fn answer(cluster: &Cluster, outcome: Replicated) -> Answer {
         }
     };
     let identity = cluster.engine.identity();
-    let headers = answer.headers_mut();
+    let headers = response.headers_mut();
     headers.insert(header::WATERMARK, HeaderValue::from(watermark));
     headers.insert(header::NODE_ID, HeaderValue::from(cluster.config.node_id));
     if let Ok(value) = HeaderValue::from_str(&format!("{:016x}", identity.db_id)) {
         headers.insert(header::DB_ID, value);
     }
-    answer
+    response
 }

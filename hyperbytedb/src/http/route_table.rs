@@ -1,7 +1,7 @@
 //! The single table of routes. The layers, the gate, the metrics and the manual all use it.
 
-use auth::Exposed;
-use http_server::layers::Class;
+use auth::PublicRoutes;
+use http_server::layers::RequestClass;
 use hyper::header::CONTENT_TYPE;
 use hyper::{HeaderMap, Method};
 use proto::frame;
@@ -14,24 +14,24 @@ pub struct Route {
     pub path: &'static str,
     /// Formatted for the `Allow` header.
     pub methods: &'static str,
-    pub action: Action,
+    pub action: RouteAction,
     /// The class that decides which limits apply.
-    pub class: Class,
-    pub access: Access,
+    pub class: RequestClass,
+    pub access: RouteAccess,
     /// True if the route returns points. A node that is still syncing rejects such requests. For `/query`, this depends
     /// on the statement.
     pub returns_points: bool,
     /// InfluxDB's counter for requests to this route.
     pub counter: Option<fn(&Statistics) -> &Counter>,
     /// The paragraph in docs/http.md.
-    pub about: &'static str,
+    pub description: &'static str,
     /// Shell commands that a test runs against a standalone node; empty if there is no example.
     pub example: &'static str,
 }
 
 /// The handler of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Action {
+pub enum RouteAction {
     Query,
     Write,
     Ping,
@@ -61,12 +61,12 @@ pub enum Action {
     Metrics,
     DebugVars,
     LogLevel,
-    Cluster(Operation),
+    Cluster(ClusterOperation),
 }
 
 /// The operation of a route below `/cluster/`, or of `/internal/drain`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operation {
+pub enum ClusterOperation {
     Metrics,
     Nodes,
     Leader,
@@ -78,8 +78,8 @@ pub enum Operation {
 
 /// The users that may access a route if authentication is on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Access {
-    Anybody,
+pub enum RouteAccess {
+    Public,
     /// The handler itself checks privileges on databases.
     Users,
     Admins,
@@ -89,57 +89,59 @@ pub enum Access {
     Statements,
 }
 
-impl Access {
+impl RouteAccess {
     /// The effective access for a method under this configuration: one of the first three variants.
-    pub fn in_force(self, method: &Method, exposed: Exposed) -> Self {
+    pub fn effective(self, method: &Method, exposed: PublicRoutes) -> Self {
         match self {
-            Access::Metrics if exposed.metrics => Access::Anybody,
-            Access::Metrics => Access::Users,
-            Access::Statements if exposed.statements && method == Method::GET => Access::Anybody,
-            Access::Statements => Access::Admins,
+            RouteAccess::Metrics if exposed.metrics => RouteAccess::Public,
+            RouteAccess::Metrics => RouteAccess::Users,
+            RouteAccess::Statements if exposed.statements && method == Method::GET => {
+                RouteAccess::Public
+            }
+            RouteAccess::Statements => RouteAccess::Admins,
             access => access,
         }
     }
 
-    fn described(self) -> &'static str {
+    fn description(self) -> &'static str {
         match self {
-            Access::Anybody => "anyone",
-            Access::Users => "users",
-            Access::Admins => "admins",
-            Access::Metrics => "anyone; users with `metrics.require_auth`",
-            Access::Statements => "admins; anyone without `statement_summary.require_auth`",
+            RouteAccess::Public => "anyone",
+            RouteAccess::Users => "users",
+            RouteAccess::Admins => "admins",
+            RouteAccess::Metrics => "anyone; users with `metrics.require_auth`",
+            RouteAccess::Statements => "admins; anyone without `statement_summary.require_auth`",
         }
     }
 }
 
 impl Route {
-    const fn new(path: &'static str, methods: &'static str, action: Action) -> Self {
+    const fn new(path: &'static str, methods: &'static str, action: RouteAction) -> Self {
         Self {
             path,
             methods,
             action,
-            class: Class::Other,
-            access: Access::Users,
+            class: RequestClass::Other,
+            access: RouteAccess::Users,
             returns_points: false,
             counter: None,
-            about: "",
+            description: "",
             example: "",
         }
     }
 
     /// A route for operators.
-    const fn for_admins(path: &'static str, methods: &'static str, action: Action) -> Self {
+    const fn for_admins(path: &'static str, methods: &'static str, action: RouteAction) -> Self {
         Self {
-            access: Access::Admins,
+            access: RouteAccess::Admins,
             ..Self::new(path, methods, action)
         }
     }
 
     /// A health check, which no limit applies to.
-    const fn probe(path: &'static str, methods: &'static str, action: Action) -> Self {
+    const fn probe(path: &'static str, methods: &'static str, action: RouteAction) -> Self {
         Self {
-            class: Class::Probe,
-            access: Access::Anybody,
+            class: RequestClass::Probe,
+            access: RouteAccess::Public,
             ..Self::new(path, methods, action)
         }
     }
@@ -150,13 +152,13 @@ impl Route {
         let mut allowed = self.methods.split(", ");
         match allowed.any(|name| name == method.as_str()) {
             true => Ok(()),
-            false => Err(HttpError::Method(self.methods)),
+            false => Err(HttpError::MethodNotAllowed(self.methods)),
         }
     }
 }
 
 /// Marks a route whose last segment is a name. The name may contain slashes.
-const NAMED: &str = "{id}";
+const ID_PLACEHOLDER: &str = "{id}";
 
 /// The route of a path.
 #[must_use]
@@ -164,43 +166,45 @@ pub fn find(path: &str) -> Option<&'static Route> {
     let exact = ROUTES.iter().find(|route| route.path == path);
     exact.or_else(|| {
         let mut routes = ROUTES.iter();
-        routes.find(|route| name_in(route, path).is_some_and(|name| !name.is_empty()))
+        routes.find(|route| match_id_segment(route, path).is_some_and(|name| !name.is_empty()))
     })
 }
 
-fn name_in<'a>(route: &Route, path: &'a str) -> Option<&'a str> {
-    path.strip_prefix(route.path.strip_suffix(NAMED)?)
+fn match_id_segment<'a>(route: &Route, path: &'a str) -> Option<&'a str> {
+    path.strip_prefix(route.path.strip_suffix(ID_PLACEHOLDER)?)
 }
 
 /// The name in the path of a request, without decoding.
 #[must_use]
-pub fn name_of(path: &str) -> &str {
+pub fn id_segment(path: &str) -> &str {
     let mut routes = ROUTES.iter();
     routes
-        .find_map(|route| name_in(route, path))
+        .find_map(|route| match_id_segment(route, path))
         .unwrap_or_default()
 }
 
 /// The path as a metric label. All unknown paths share the label `other`, which bounds the number of values.
 #[must_use]
-pub fn label_of(path: &str) -> &'static str {
+pub fn metric_label(path: &str) -> &'static str {
     find(path).map_or("other", |route| route.path)
 }
 
 /// Returns true if a request contains WAL entries.
-pub fn brings_entries(headers: &HeaderMap) -> bool {
+pub fn has_wal_entries(headers: &HeaderMap) -> bool {
     headers
         .get(CONTENT_TYPE)
-        .is_some_and(|given| given.as_bytes() == frame::CONTENT_TYPE.as_bytes())
+        .is_some_and(|value| value.as_bytes() == frame::CONTENT_TYPE.as_bytes())
 }
 
 /// The class of a request, which decides the limits that apply.
 #[must_use]
-pub fn class_of(path: &str, headers: &HeaderMap) -> Class {
+pub fn request_class(path: &str, headers: &HeaderMap) -> RequestClass {
     match find(path) {
-        Some(route) if route.action == Action::Write && brings_entries(headers) => Class::Peer,
+        Some(route) if route.action == RouteAction::Write && has_wal_entries(headers) => {
+            RequestClass::Peer
+        }
         Some(route) => route.class,
-        None => Class::Other,
+        None => RequestClass::Other,
     }
 }
 
@@ -208,7 +212,7 @@ pub fn class_of(path: &str, headers: &HeaderMap) -> Class {
 pub const ROUTES: &[Route] = &[
     Route {
         counter: Some(|statistics| &statistics.query_requests),
-        about: "Executes InfluxQL statements. Parameters can be sent in the URL or as a form.\n\n\
+        description: "Executes InfluxQL statements. Parameters can be sent in the URL or as a form.\n\n\
         | Parameter | Meaning |\n\
         |---|---|\n\
         | `q` | The statements. |\n\
@@ -230,12 +234,12 @@ pub const ROUTES: &[Route] = &[
         example: r#"curl --fail "$HYPERBYTEDB_URL/query" --data-urlencode 'q=CREATE DATABASE home'
 curl --fail --get "$HYPERBYTEDB_URL/query?db=home&epoch=s" --data-urlencode 'q=SHOW MEASUREMENTS'
 curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE home' | grep 'read-only request'"#,
-        ..Route::new("/query", "OPTIONS, GET, POST", Action::Query)
+        ..Route::new("/query", "OPTIONS, GET, POST", RouteAction::Query)
     },
     Route {
-        class: Class::Write,
+        class: RequestClass::Write,
         counter: Some(|statistics| &statistics.write_requests),
-        about: "Writes line protocol. The body can be compressed (`Content-Encoding: gzip`).\n\n\
+        description: "Writes line protocol. The body can be compressed (`Content-Encoding: gzip`).\n\n\
         | Parameter | Meaning |\n\
         |---|---|\n\
         | `db` | The database. |\n\
@@ -249,122 +253,122 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. Only \
         expired points are then rejected, and no points are sent to subscriptions.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/write?db=home&precision=s" --data-binary 'weather,city=Oslo temperature=3.5 1766361600'"#,
-        ..Route::new("/write", "POST, OPTIONS", Action::Write)
+        ..Route::new("/write", "POST, OPTIONS", RouteAction::Write)
     },
     Route {
         counter: Some(|statistics| &statistics.ping_requests),
-        about: "Returns 204, or the version if `verbose=true`. The version is also in the `X-Influxdb-Version` header.",
+        description: "Returns 204, or the version if `verbose=true`. The version is also in the `X-Influxdb-Version` header.",
         example: r#"curl --fail --head "$HYPERBYTEDB_URL/ping""#,
-        ..Route::probe("/ping", "GET, HEAD", Action::Ping)
+        ..Route::probe("/ping", "GET, HEAD", RouteAction::Ping)
     },
     Route {
         counter: Some(|statistics| &statistics.status_requests),
-        about: "Returns 204 as long as the process is responsive.",
-        ..Route::probe("/status", "GET, HEAD", Action::Status)
+        description: "Returns 204 as long as the process is responsive.",
+        ..Route::probe("/status", "GET, HEAD", RouteAction::Status)
     },
     Route {
-        about: "Reports whether this node can store writes and has lost no data. Returns 200 with `pass`, or 503 with \
+        description: "Reports whether this node can store writes and has lost no data. Returns 200 with `pass`, or 503 with \
         `fail` and a `message` that gives the cause and the remedy.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/health""#,
-        ..Route::probe("/health", "GET, HEAD, OPTIONS", Action::Health)
+        ..Route::probe("/health", "GET, HEAD, OPTIONS", RouteAction::Health)
     },
     Route {
-        about: "Returns the start time and uptime of this node, or 503 while it cannot store writes.",
+        description: "Returns the start time and uptime of this node, or 503 while it cannot store writes.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/ready""#,
-        ..Route::probe("/ready", "GET, HEAD", Action::Ready)
+        ..Route::probe("/ready", "GET, HEAD", RouteAction::Ready)
     },
     Route {
-        class: Class::Write,
+        class: RequestClass::Write,
         counter: Some(|statistics| &statistics.write_requests),
-        about: "Writes line protocol for InfluxDB 2.x clients. `bucket` is `database` or `database/policy`. `precision` \
+        description: "Writes line protocol for InfluxDB 2.x clients. `bucket` is `database` or `database/policy`. `precision` \
         is `ns`, `us`, `ms` or `s`. `org` is ignored.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/write?bucket=home&precision=s" --data-binary 'weather,city=Rome temperature=17 1766361600'"#,
-        ..Route::new("/api/v2/write", "POST, OPTIONS", Action::WriteV2)
+        ..Route::new("/api/v2/write", "POST, OPTIONS", RouteAction::WriteV2)
     },
     Route {
-        about: "Flux is not supported: this route returns an error that clients display. Send InfluxQL to `/query`.",
-        ..Route::new("/api/v2/query", "POST, OPTIONS", Action::QueryV2)
+        description: "Flux is not supported: this route returns an error that clients display. Send InfluxQL to `/query`.",
+        ..Route::new("/api/v2/query", "POST, OPTIONS", RouteAction::QueryV2)
     },
     Route {
-        about: "Deletes the points in `bucket` between `start` and `stop` (RFC 3339) that match `predicate`. A predicate \
+        description: "Deletes the points in `bucket` between `start` and `stop` (RFC 3339) that match `predicate`. A predicate \
         consists of equality conditions on tags and `_measurement`, joined by `AND`.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/delete?bucket=home" --data-binary \
     '{"start": "2025-01-01T00:00:00Z", "stop": "2027-01-01T00:00:00Z", "predicate": "_measurement=\"weather\" AND city=\"Rome\""}'"#,
-        ..Route::new("/api/v2/delete", "POST", Action::DeleteV2)
+        ..Route::new("/api/v2/delete", "POST", RouteAction::DeleteV2)
     },
     Route {
-        about: "`GET` lists the retention policies of all databases as buckets. `name` selects a single bucket. To \
+        description: "`GET` lists the retention policies of all databases as buckets. `name` selects a single bucket. To \
         paginate, use `limit` with either `offset` or `after` (the `id` of the last bucket on the previous page). `POST` \
         creates a retention policy, and its database if that does not exist.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/buckets?limit=20"
 curl --fail "$HYPERBYTEDB_URL/api/v2/buckets" --data-binary \
     '{"name": "home/year", "retentionRules": [{"everySeconds": 31536000}]}'"#,
-        ..Route::new("/api/v2/buckets", "GET, POST", Action::BucketsV2)
+        ..Route::new("/api/v2/buckets", "GET, POST", RouteAction::BucketsV2)
     },
     Route {
-        about: "`GET` returns a bucket, `PATCH` changes its retention period, and `DELETE` drops it with all its points.",
+        description: "`GET` returns a bucket, `PATCH` changes its retention period, and `DELETE` drops it with all its points.",
         example: r#"curl --fail --request PATCH "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear" --data-binary \
     '{"retentionRules": [{"everySeconds": 63072000}]}'
 curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::new(
             "/api/v2/buckets/{id}",
             "GET, PATCH, DELETE",
-            Action::BucketV2,
+            RouteAction::BucketV2,
         )
     },
     Route {
-        class: Class::Write,
+        class: RequestClass::Write,
         counter: Some(|statistics| &statistics.prometheus_writes),
-        about: "Accepts Prometheus remote write 1.0 and 2.0 into the database `db`. Example: `remote_write: [{url: \
+        description: "Accepts Prometheus remote write 1.0 and 2.0 into the database `db`. Example: `remote_write: [{url: \
 \"http://localhost:8086/api/v1/prom/write?db=prometheus\"}]`.",
-        ..Route::new("/api/v1/prom/write", "POST", Action::PrometheusWrite)
+        ..Route::new("/api/v1/prom/write", "POST", RouteAction::PrometheusWrite)
     },
     Route {
         returns_points: true,
         counter: Some(|statistics| &statistics.prometheus_reads),
-        about: "Serves Prometheus remote read from the database `db`. Example: `remote_read: [{url: \
+        description: "Serves Prometheus remote read from the database `db`. Example: `remote_read: [{url: \
 \"http://localhost:8086/api/v1/prom/read?db=prometheus\"}]`.",
-        ..Route::new("/api/v1/prom/read", "POST", Action::PrometheusRead)
+        ..Route::new("/api/v1/prom/read", "POST", RouteAction::PrometheusRead)
     },
     Route {
-        access: Access::Statements,
-        about: "Lists statistics for each normalized statement: execution count, duration and errors. `db` and \
+        access: RouteAccess::Statements,
+        description: "Lists statistics for each normalized statement: execution count, duration and errors. `db` and \
         `stmt_type` filter the list, `sort_by` and `order` sort it, and `limit` sets its length. `DELETE` resets the \
         statistics.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/statements?limit=5""#,
-        ..Route::new("/api/v1/statements", "GET, DELETE", Action::Statements)
+        ..Route::new("/api/v1/statements", "GET, DELETE", RouteAction::Statements)
     },
     Route {
-        about: "Lists the continuous queries, each with its last run and that run's error, if any.",
+        description: "Lists the continuous queries, each with its last run and that run's error, if any.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/continuous_queries""#,
         ..Route::for_admins(
             "/api/v1/continuous_queries",
             "GET",
-            Action::ContinuousQueries,
+            RouteAction::ContinuousQueries,
         )
     },
     Route {
-        about: "Lists the disk usage of each retention policy and its largest measurements.",
+        description: "Lists the disk usage of each retention policy and its largest measurements.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/storage""#,
-        ..Route::for_admins("/api/v1/storage", "GET", Action::Storage)
+        ..Route::for_admins("/api/v1/storage", "GET", RouteAction::Storage)
     },
     Route {
-        about: "Starts a compaction. The JSON body can restrict it with `db`, `rp`, `measurement`, `from` and `to`. The \
+        description: "Starts a compaction. The JSON body can restrict it with `db`, `rp`, `measurement`, `from` and `to`. The \
         request waits for up to `wait_secs`; if the compaction is still running then, the status is 202. The body \
         `{\"clock\": \"ok\"}` instead confirms a wall clock that the node considers suspect.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/compact" --data-binary '{"db": "home", "wait_secs": 60}'"#,
-        ..Route::for_admins("/api/v1/compact", "POST", Action::Compact)
+        ..Route::for_admins("/api/v1/compact", "POST", RouteAction::Compact)
     },
     Route {
         returns_points: true,
-        about: "Used by `hyperbytedb backup`. `POST` starts a backup and returns its `id` and file list. `GET` with `id` \
+        description: "Used by `hyperbytedb backup`. `POST` starts a backup and returns its `id` and file list. `GET` with `id` \
         and `file` downloads a file. `DELETE` with `id` ends the backup.",
         example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/backup?database=home""#,
-        ..Route::for_admins("/api/v1/backup", "GET, POST, DELETE", Action::Backup)
+        ..Route::for_admins("/api/v1/backup", "GET, POST, DELETE", RouteAction::Backup)
     },
     Route {
         returns_points: true,
-        about: "Exports the points of `db` as line protocol, preceded by the statements that create the database.\n\n\
+        description: "Exports the points of `db` as line protocol, preceded by the statements that create the database.\n\n\
         | Parameter | Meaning |\n\
         |---|---|\n\
         | `rp`, `measurement`, `start`, `end` | Select the points. Times are RFC 3339. |\n\
@@ -376,47 +380,47 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         expired. |\n\n\
         A line protocol export fails if `rp` or `measurement` does not exist, or if `start` is after `end`.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/export?db=home&measurement=weather""#,
-        ..Route::for_admins("/api/v1/export", "GET", Action::Export)
+        ..Route::for_admins("/api/v1/export", "GET", RouteAction::Export)
     },
     Route {
         returns_points: true,
-        about: "Returns a digest of `db`: the number of values and the sum of their hashes. The response has one JSON \
+        description: "Returns a digest of `db`: the number of values and the sum of their hashes. The response has one JSON \
         line per measurement, or with `by=field` one per field of each series. Two databases with equal digests contain \
         the same points. `rp`, `measurement`, `start` and `end` select the points. The hash is defined in \
         `points/src/digest.rs`.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/digest?db=home&measurement=weather""#,
-        ..Route::for_admins("/api/v1/digest", "GET", Action::Digest)
+        ..Route::for_admins("/api/v1/digest", "GET", RouteAction::Digest)
     },
     Route {
         returns_points: true,
-        about: "Used by `hyperbytedb migrate` and `hyperbytedb shadow`: see [from-influxdb.md](from-influxdb.md). The \
+        description: "Used by `hyperbytedb migrate` and `hyperbytedb shadow`: see [from-influxdb.md](from-influxdb.md). The \
         last path segment is the operation. `status` reports whether a migration is in progress and which databases it \
         copies. The other operations may change between versions, so use a CLI of the same version as the node.",
         example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/migration/status""#,
-        ..Route::for_admins("/api/v1/migration/{id}", "POST", Action::Migration)
+        ..Route::for_admins("/api/v1/migration/{id}", "POST", RouteAction::Migration)
     },
     Route {
-        access: Access::Anybody,
-        about: "Serves the web console: see [console.md](console.md). The page itself contains no data. \
+        access: RouteAccess::Public,
+        description: "Serves the web console: see [console.md](console.md). The page itself contains no data. \
         `console.enabled = false` disables it.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/console/""#,
-        ..Route::new("/console/", "GET", Action::Console)
+        ..Route::new("/console/", "GET", RouteAction::Console)
     },
     Route {
-        access: Access::Anybody,
-        about: "Redirects browsers to `/console/`. Other clients get 404, as in InfluxDB.",
+        access: RouteAccess::Public,
+        description: "Redirects browsers to `/console/`. Other clients get 404, as in InfluxDB.",
         example: r#"curl --fail --header 'Accept: text/html' "$HYPERBYTEDB_URL/""#,
-        ..Route::new("/", "GET", Action::Root)
+        ..Route::new("/", "GET", RouteAction::Root)
     },
     Route {
-        access: Access::Anybody,
-        about: "Same as `/`.",
+        access: RouteAccess::Public,
+        description: "Same as `/`.",
         example: r#"curl --fail --header 'Accept: text/html' "$HYPERBYTEDB_URL/console""#,
-        ..Route::new("/console", "GET", Action::Root)
+        ..Route::new("/console", "GET", RouteAction::Root)
     },
     Route {
-        class: Class::Write,
-        about: "Imports a line protocol or CSV file into `db` and `rp`. The options of `hyperbytedb import` are passed as \
+        class: RequestClass::Write,
+        description: "Imports a line protocol or CSV file into `db` and `rp`. The options of `hyperbytedb import` are passed as \
         parameters: `measurement`, `tags`, `time`, `time_format`, `timezone`, `ambiguous_time`, `period_start=true`, \
         `columns`, `skip_rows`, `delimiter`, `decimal`, `accounting=true`, `missing`, `types`, `encoding`, `precision` \
         and `csv=true`. The default measurement is derived from `file_name`. `dry_run=true` returns the first points \
@@ -426,87 +430,99 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         `replaced`, and the `conflicts` (replacements that lost a value).",
         example: r#"printf 'time,city,temperature\n2025-12-22 00:00,Oslo,3.5\n' | curl --fail --data-binary @- \
   "$HYPERBYTEDB_URL/api/v1/import?db=home&measurement=weather&tags=city""#,
-        ..Route::new("/api/v1/import", "POST", Action::Import)
+        ..Route::new("/api/v1/import", "POST", RouteAction::Import)
     },
     Route {
-        about: "Counts the series of `db` per measurement. With `measurement`, it also counts the values of each tag and \
+        description: "Counts the series of `db` per measurement. With `measurement`, it also counts the values of each tag and \
         lists the values with the most series. `rp` selects a retention policy, and `top` sets the length of the lists \
         (default: 50). No points are read.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/cardinality?db=home&measurement=weather""#,
-        ..Route::for_admins("/api/v1/cardinality", "GET", Action::Cardinality)
+        ..Route::for_admins("/api/v1/cardinality", "GET", RouteAction::Cardinality)
     },
     Route {
         returns_points: true,
-        about: "Lists the Parquet files that currently contain the points of `measurement` in `db`. `rp`, `start` and \
+        description: "Lists the Parquet files that currently contain the points of `measurement` in `db`. `rp`, `start` and \
         `end` filter the list.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/files?db=home&measurement=weather""#,
-        ..Route::for_admins("/api/v1/files", "GET", Action::Files)
+        ..Route::for_admins("/api/v1/files", "GET", RouteAction::Files)
     },
     Route {
-        access: Access::Metrics,
-        about: "Returns [metrics](metrics.md) for Prometheus; 404 when `metrics.enabled` is off.",
+        access: RouteAccess::Metrics,
+        description: "Returns [metrics](metrics.md) for Prometheus; 404 when `metrics.enabled` is off.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/metrics" | grep hyperbytedb_"#,
-        ..Route::probe("/metrics", "GET, HEAD", Action::Metrics)
+        ..Route::probe("/metrics", "GET, HEAD", RouteAction::Metrics)
     },
     Route {
-        about: "Returns InfluxDB-compatible runtime statistics.",
+        description: "Returns InfluxDB-compatible runtime statistics.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/debug/vars""#,
-        ..Route::for_admins("/debug/vars", "GET", Action::DebugVars)
+        ..Route::for_admins("/debug/vars", "GET", RouteAction::DebugVars)
     },
     Route {
-        about: "Returns the log level. `PUT` with `level` changes it until the process exits.",
+        description: "Returns the log level. `PUT` with `level` changes it until the process exits.",
         example: r#"curl --fail --request PUT "$HYPERBYTEDB_URL/debug/log-level?level=info""#,
-        ..Route::for_admins("/debug/log-level", "GET, PUT", Action::LogLevel)
+        ..Route::for_admins("/debug/log-level", "GET, PUT", RouteAction::LogLevel)
     },
     Route {
-        about: "Returns this node's view of its peers: their state and their replication lag in entries.",
+        description: "Returns this node's view of its peers: their state and their replication lag in entries.",
         ..Route::for_admins(
             "/cluster/metrics",
             "GET",
-            Action::Cluster(Operation::Metrics),
+            RouteAction::Cluster(ClusterOperation::Metrics),
         )
     },
     Route {
-        about: "Lists the nodes of the cluster with their addresses and states.",
-        ..Route::for_admins("/cluster/nodes", "GET", Action::Cluster(Operation::Nodes))
+        description: "Lists the nodes of the cluster with their addresses and states.",
+        ..Route::for_admins(
+            "/cluster/nodes",
+            "GET",
+            RouteAction::Cluster(ClusterOperation::Nodes),
+        )
     },
     Route {
-        about: "Returns the Raft leader, which orders schema changes.",
-        ..Route::for_admins("/cluster/leader", "GET", Action::Cluster(Operation::Leader))
+        description: "Returns the Raft leader, which orders schema changes.",
+        ..Route::for_admins(
+            "/cluster/leader",
+            "GET",
+            RouteAction::Cluster(ClusterOperation::Leader),
+        )
     },
     Route {
-        about: "Compares this node's data with its peers' data. `database` limits the comparison to one database. \
+        description: "Compares this node's data with its peers' data. `database` limits the comparison to one database. \
         `flush=true` includes points that are not flushed yet.",
         ..Route::for_admins(
             "/cluster/replicas",
             "GET",
-            Action::Cluster(Operation::Replicas),
+            RouteAction::Cluster(ClusterOperation::Replicas),
         )
     },
     Route {
-        about: "Adds a node, or changes a node's address: `{\"node_id\": 4, \"addr\": \"10.0.0.4:8086\"}`.",
+        description: "Adds a node, or changes a node's address: `{\"node_id\": 4, \"addr\": \"10.0.0.4:8086\"}`.",
         ..Route::for_admins(
             "/cluster/membership/add-node",
             "POST",
-            Action::Cluster(Operation::AddNode),
+            RouteAction::Cluster(ClusterOperation::AddNode),
         )
     },
     Route {
-        about: "Removes a node permanently: `{\"node_id\": 4}`.",
+        description: "Removes a node permanently: `{\"node_id\": 4}`.",
         ..Route::for_admins(
             "/cluster/membership/remove-node",
             "POST",
-            Action::Cluster(Operation::RemoveNode),
+            RouteAction::Cluster(ClusterOperation::RemoveNode),
         )
     },
     Route {
-        about: "Prepares this node for shutdown: transfers its leadership, and returns the number of entries that are \
+        description: "Prepares this node for shutdown: transfers its leadership, and returns the number of entries that are \
         not replicated yet.",
-        ..Route::for_admins("/internal/drain", "POST", Action::Cluster(Operation::Drain))
+        ..Route::for_admins(
+            "/internal/drain",
+            "POST",
+            RouteAction::Cluster(ClusterOperation::Drain),
+        )
     },
 ];
 
-const HEAD: &str = "\
+const DOCUMENT_HEADER: &str = "\
 # HTTP API
 
 HyperbyteDB serves the InfluxDB 1.x API and the write routes of the 2.x API.
@@ -522,18 +538,18 @@ This page is generated from `hyperbytedb/src/http/route_table.rs`.
 
 /// The text of `docs/http.md`.
 #[must_use]
-pub fn document() -> String {
-    let mut text = String::from(HEAD);
+pub fn render_docs() -> String {
+    let mut text = String::from(DOCUMENT_HEADER);
     for route in ROUTES {
         // GitHub removes slashes and braces from the anchors of headings.
         let (path, anchor) = (route.path, route.path.replace(['/', '{', '}'], ""));
-        let (methods, access) = (route.methods, route.access.described());
+        let (methods, access) = (route.methods, route.access.description());
         text.push_str(&format!(
             "| [`{path}`](#{anchor}) | {methods} | {access} |\n"
         ));
     }
     for route in ROUTES {
-        text.push_str(&format!("\n## {}\n\n{}\n", route.path, route.about));
+        text.push_str(&format!("\n## {}\n\n{}\n", route.path, route.description));
         if !route.example.is_empty() {
             text.push_str(&format!("\n```sh run\n{}\n```\n", route.example));
         }
@@ -546,13 +562,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_are_known_by_their_whole_name() {
+    fn lookup_matches_full_paths_and_id_segments() {
         assert_eq!(find("/write").unwrap().methods, "POST, OPTIONS");
         assert!(find("/writes").is_none());
-        assert_eq!(label_of("/api/v2/buckets/d/week"), "/api/v2/buckets/{id}");
-        assert_eq!(name_of("/api/v2/buckets/d/week"), "d/week");
+        assert_eq!(
+            metric_label("/api/v2/buckets/d/week"),
+            "/api/v2/buckets/{id}"
+        );
+        assert_eq!(id_segment("/api/v2/buckets/d/week"), "d/week");
         assert!(find("/api/v2/buckets/").is_none());
-        assert_eq!(label_of("/surprise"), "other");
+        assert_eq!(metric_label("/surprise"), "other");
         let query = find("/query").unwrap();
         assert!(query.check_method(&Method::GET).is_ok());
         assert!(query.check_method(&Method::PUT).is_err());
@@ -560,15 +579,15 @@ mod tests {
 
     /// `HYPERBYTEDB_WRITE_DOCS=1 cargo test --release --workspace` regenerates the file.
     #[test]
-    fn the_manual_has_every_route() {
+    fn http_docs_match_route_table() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/http.md");
         if std::env::var_os("HYPERBYTEDB_WRITE_DOCS").is_some() {
-            std::fs::write(path, document()).unwrap();
+            std::fs::write(path, render_docs()).unwrap();
         }
-        let written = std::fs::read_to_string(path).unwrap();
+        let actual = std::fs::read_to_string(path).unwrap();
         assert_eq!(
-            written,
-            document(),
+            actual,
+            render_docs(),
             "HYPERBYTEDB_WRITE_DOCS=1 writes docs/http.md"
         );
     }

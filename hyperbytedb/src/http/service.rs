@@ -13,11 +13,11 @@ use tower::{BoxError, Service, ServiceExt};
 /// The body type of any layer.
 pub type BoxedBody = UnsyncBoxBody<Bytes, BoxError>;
 
-type Boxed = BoxCloneSyncService<Request<Incoming>, Response<BoxedBody>, Infallible>;
+type BoxedService = BoxCloneSyncService<Request<Incoming>, Response<BoxedBody>, Infallible>;
 
 /// The boxed stack. It separates the server from `app`, which knows the concrete layers.
 #[derive(Clone)]
-pub struct HttpService(Boxed);
+pub struct HttpService(BoxedService);
 
 impl HttpService {
     pub fn new<S, B>(stack: S) -> Self
@@ -41,7 +41,7 @@ impl HttpService {
 impl Service<Request<Incoming>> for HttpService {
     type Response = Response<BoxedBody>;
     type Error = Infallible;
-    type Future = <Boxed as Service<Request<Incoming>>>::Future;
+    type Future = <BoxedService as Service<Request<Incoming>>>::Future;
 
     fn poll_ready(
         &mut self,

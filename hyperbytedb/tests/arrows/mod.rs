@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 /// The allowed dependencies between the modules of a crate.
-pub struct Arrows {
+pub struct LayerRules {
     /// From bottom to top: a module may use those in earlier rows.
     pub levels: &'static [&'static [&'static str]],
     /// Allowed dependencies within a row: a module and the neighbour that it uses.
@@ -17,15 +17,15 @@ pub struct Arrows {
     pub tests: &'static [&'static str],
 }
 
-impl Arrows {
+impl LayerRules {
     /// The violations in a source directory: the `src` of a crate, or the directory of a module in it.
-    pub fn wrong(&self, source: &Path) -> Vec<String> {
-        let mut wrong = Vec::new();
-        self.visit(source, source, None, &mut wrong);
-        wrong
+    pub fn violations(&self, source: &Path) -> Vec<String> {
+        let mut violations = Vec::new();
+        self.visit(source, source, None, &mut violations);
+        violations
     }
 
-    fn level_of(&self, module: &str) -> usize {
+    fn level(&self, module: &str) -> usize {
         if self.top.contains(&module) {
             return self.levels.len();
         }
@@ -38,7 +38,7 @@ impl Arrows {
         source: &Path,
         directory: &Path,
         module: Option<&str>,
-        wrong: &mut Vec<String>,
+        violations: &mut Vec<String>,
     ) {
         for entry in fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();
@@ -48,18 +48,18 @@ impl Arrows {
                 continue;
             }
             if path.is_dir() {
-                self.visit(source, &path, Some(module), wrong);
+                self.visit(source, &path, Some(module), violations);
                 continue;
             }
             if path.extension().is_none_or(|extension| extension != "rs") {
                 continue;
             }
-            for used in used_by(source, &path) {
+            for used in used_modules(source, &path) {
                 let pair = (module, used.as_str());
-                let is_below = self.level_of(&used) < self.level_of(module);
+                let is_below = self.level(&used) < self.level(module);
                 let is_allowed = used == module || is_below || self.exceptions.contains(&pair);
                 if !is_allowed && !self.top.contains(&module) {
-                    wrong.push(format!("{} uses {used}", path.display()));
+                    violations.push(format!("{} uses {used}", path.display()));
                 }
             }
         }
@@ -67,7 +67,7 @@ impl Arrows {
 }
 
 /// The modules directly in `source` that a file uses, by a path from `crate` or from `super`.
-fn used_by(source: &Path, file: &Path) -> BTreeSet<String> {
+fn used_modules(source: &Path, file: &Path) -> BTreeSet<String> {
     let text = fs::read_to_string(file).unwrap();
     // Tests may use anything.
     let code = text.split("#[cfg(test)]").next().unwrap_or_default();

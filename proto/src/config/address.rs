@@ -13,13 +13,13 @@ pub enum Scheme {
 
 /// A configured peer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Peer {
+pub struct PeerAddress {
     /// `host:port`
     pub address: String,
     pub scheme: Scheme,
 }
 
-impl fmt::Display for Peer {
+impl fmt::Display for PeerAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scheme = match self.scheme {
             Scheme::Http => "http",
@@ -31,39 +31,39 @@ impl fmt::Display for Peer {
 
 /// The error for a text that is not a valid address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is not a valid address: {why}")]
-pub struct PeerError {
+#[error("{text:?} is not a valid address: {reason}")]
+pub struct AddressError {
     text: String,
-    why: &'static str,
+    reason: &'static str,
 }
 
 /// Fails unless a text is `host:port`.
-pub(super) fn check(text: &str) -> Result<(), PeerError> {
-    let no = |why| {
-        Err(PeerError {
+pub(super) fn check(text: &str) -> Result<(), AddressError> {
+    let invalid = |reason| {
+        Err(AddressError {
             text: text.to_string(),
-            why,
+            reason,
         })
     };
     let Some((host, port)) = text.rsplit_once(':') else {
-        return no("missing port, as in host:8086");
+        return invalid("missing port, as in host:8086");
     };
     if !port.parse().is_ok_and(|port: u16| port != 0) || port.starts_with('+') {
-        return no("the port must be a number from 1 to 65535");
+        return invalid("the port must be a number from 1 to 65535");
     }
-    let bare = match host.strip_prefix('[') {
+    let hostname = match host.strip_prefix('[') {
         Some(inner) => match inner.strip_suffix(']') {
             Some(v6) if v6.parse::<std::net::Ipv6Addr>().is_ok() => "v6",
-            _ => return no("invalid IPv6 address in brackets"),
+            _ => return invalid("invalid IPv6 address in brackets"),
         },
         None => host,
     };
-    let is_host = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-    match bare {
-        "" => no("missing host"),
-        bare if bare.len() > 253 => no("the host is longer than 253 characters"),
-        bare if !bare.bytes().all(is_host) => {
-            no("invalid character in the host; IPv6 addresses need brackets")
+    let is_hostname_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    match hostname {
+        "" => invalid("missing host"),
+        hostname if hostname.len() > 253 => invalid("the host is longer than 253 characters"),
+        hostname if !hostname.bytes().all(is_hostname_byte) => {
+            invalid("invalid character in the host; IPv6 addresses need brackets")
         }
         _ => Ok(()),
     }
@@ -71,7 +71,7 @@ pub(super) fn check(text: &str) -> Result<(), PeerError> {
 
 /// The host of `host:port`, with brackets if it is IPv6.
 #[must_use]
-pub fn host_of(address: &str) -> &str {
+pub fn host_part(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
@@ -79,7 +79,7 @@ pub fn host_of(address: &str) -> &str {
 ///
 /// # Errors
 /// One for each invalid address.
-pub fn parse_peers(text: &str, tls_enabled: bool) -> Result<Vec<Peer>, Vec<PeerError>> {
+pub fn parse_peers(text: &str, tls_enabled: bool) -> Result<Vec<PeerAddress>, Vec<AddressError>> {
     let default = if tls_enabled {
         Scheme::Https
     } else {
@@ -98,7 +98,7 @@ pub fn parse_peers(text: &str, tls_enabled: bool) -> Result<Vec<Peer>, Vec<PeerE
         };
         let address = address.strip_suffix('/').unwrap_or(address);
         match check(address) {
-            Ok(()) => peers.push(Peer {
+            Ok(()) => peers.push(PeerAddress {
                 address: address.to_string(),
                 scheme,
             }),

@@ -12,17 +12,17 @@ impl Format for Toml {
     const NAME: &'static str = "TOML";
 
     fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Self::Error> {
-        toml::from_str(text).map_err(|error| Self::Error::custom(mistake_in(text, &error)))
+        toml::from_str(text).map_err(|error| Self::Error::custom(describe_toml_error(text, &error)))
     }
 }
 
 /// Describes a syntax error and its position. Unlike the parser's message, it omits the line, which may hold a secret.
 #[must_use]
-pub fn mistake_in(text: &str, error: &toml::de::Error) -> String {
-    let Some(place) = error.span() else {
+pub fn describe_toml_error(text: &str, error: &toml::de::Error) -> String {
+    let Some(span) = error.span() else {
         return error.message().to_string();
     };
-    let before = text.get(..place.start).unwrap_or(text);
+    let before = text.get(..span.start).unwrap_or(text);
     let line = before.matches('\n').count() + 1;
     let column = before.chars().rev().take_while(|letter| *letter != '\n');
     format!(
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mistake_is_placed_and_shows_no_secret() {
+    fn toml_error_has_position_but_no_secret() {
         let text = "[cluster]\nsecret = \"geheim\n";
         let error = Toml::from_str::<toml::Table>(text).unwrap_err().to_string();
         assert!(error.contains("line 2, column "), "{error}");

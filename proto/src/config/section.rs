@@ -3,7 +3,7 @@
 
 /// A key and its description.
 #[derive(Debug, Clone, Copy)]
-pub struct Key {
+pub struct ConfigKey {
     pub name: &'static str,
     /// The lines of the comment above it.
     pub lines: &'static [&'static str],
@@ -11,10 +11,10 @@ pub struct Key {
 
 /// A section with its keys.
 #[derive(Debug, Clone, Copy)]
-pub struct Section {
+pub struct ConfigSection {
     /// The comment above it.
     pub about: &'static str,
-    pub keys: &'static [Key],
+    pub keys: &'static [ConfigKey],
 }
 
 /// Declares a section: a struct with its defaults, and `SECTION` with the texts of its comments.
@@ -49,10 +49,10 @@ macro_rules! section {
 
         impl $section {
             /// The descriptions of the section and its keys.
-            pub const SECTION: $crate::config::Section = $crate::config::Section {
+            pub const SECTION: $crate::config::ConfigSection = $crate::config::ConfigSection {
                 about: $about,
                 keys: &[
-                    $($crate::config::Key {
+                    $($crate::config::ConfigKey {
                         name: stringify!($key),
                         lines: &[$($line),+],
                     },)+

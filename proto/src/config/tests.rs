@@ -6,17 +6,20 @@ fn cluster(text: &str) -> Cluster {
     cluster
 }
 
-fn keys(mistakes: &[String]) -> Vec<&str> {
-    let key = |told: &String| told.find(": ").map_or(0, |end| end);
-    mistakes.iter().map(|told| &told[..key(told)]).collect()
+fn error_keys(errors: &[String]) -> Vec<&str> {
+    let key_length = |message: &String| message.find(": ").map_or(0, |end| end);
+    errors
+        .iter()
+        .map(|message| &message[..key_length(message)])
+        .collect()
 }
 
 #[test]
-fn nothing_said_is_no_mistake() {
-    assert_eq!(cluster("").mistakes(Surroundings::default()), [""; 0]);
-    assert_eq!(HintedHandoff::default().mistakes(), [""; 0]);
-    let off: Cluster = toml::from_str("node_id = 0").unwrap();
-    assert_eq!(off.mistakes(Surroundings::default()), [""; 0]);
+fn default_config_is_valid() {
+    assert_eq!(cluster("").validate(SecuritySettings::default()), [""; 0]);
+    assert_eq!(HintedHandoff::default().validate(), [""; 0]);
+    let disabled: Cluster = toml::from_str("node_id = 0").unwrap();
+    assert_eq!(disabled.validate(SecuritySettings::default()), [""; 0]);
     assert_eq!(cluster("").replicator_address(), "127.0.0.1:8087");
     assert_eq!(
         cluster("cluster_addr = '[::1]:1'").replicator_address(),
@@ -28,20 +31,20 @@ fn nothing_said_is_no_mistake() {
 }
 
 #[test]
-fn all_mistakes_are_told_at_once() {
+fn validation_reports_all_errors() {
     let bad = cluster(
         "node_id = 1024\ncluster_addr = 'node1'\npeers = 'a:1, b, http://c:x, d d:1'\n\
          socket_dir = '/a/very/long/directory/in/which/somebody/keeps/what/he/needs/for/all/of/his/\
          many/databases'\nraft_election_timeout_ms = 100\nheartbeat_interval_secs = 0\n\
          replicator_addr = ''\n[replication.sync_quorum]\nmin_acks = 0\n",
     );
-    let around = Surroundings {
+    let security = SecuritySettings {
         auth_enabled: true,
-        ..Surroundings::default()
+        ..SecuritySettings::default()
     };
-    let mistakes = bad.mistakes(around);
+    let errors = bad.validate(security);
     assert_eq!(
-        keys(&mistakes),
+        error_keys(&errors),
         [
             "cluster.node_id",
             "cluster.cluster_addr",
@@ -54,69 +57,69 @@ fn all_mistakes_are_told_at_once() {
             "cluster.peers",
             "cluster.peers",
         ],
-        "{mistakes:#?}"
+        "{errors:#?}"
     );
 }
 
 #[test]
-fn who_talks_over_tcp_needs_a_secret() {
+fn grpc_over_tcp_requires_secret() {
     let mut tcp = cluster("database_grpc_addr = 'db:1'\nreplicator_grpc_addr = 'r:1'");
     assert_eq!(
-        keys(&tcp.mistakes(Surroundings::default())),
+        error_keys(&tcp.validate(SecuritySettings::default())),
         ["cluster.secret"]
     );
     tcp.secret = "s3cret".into();
-    assert_eq!(tcp.mistakes(Surroundings::default()), [""; 0]);
+    assert_eq!(tcp.validate(SecuritySettings::default()), [""; 0]);
     tcp.secret = "two words".into();
     assert_eq!(
-        keys(&tcp.mistakes(Surroundings::default())),
+        error_keys(&tcp.validate(SecuritySettings::default())),
         ["cluster.secret"]
     );
-    let certificates = Surroundings {
+    let certificates = SecuritySettings {
         auth_enabled: true,
         has_client_ca: true,
         tls_enabled: true,
     };
-    assert_eq!(cluster("").mistakes(certificates), [""; 0]);
+    assert_eq!(cluster("").validate(certificates), [""; 0]);
 }
 
 #[test]
-fn peers_may_say_how_they_are_spoken_to() {
+fn peers_accept_optional_scheme() {
     let peers = parse_peers(" a:1,https://b.example:2/ ,,[::1]:3", false).unwrap();
-    let shown: Vec<_> = peers.iter().map(ToString::to_string).collect();
+    let urls: Vec<_> = peers.iter().map(ToString::to_string).collect();
     assert_eq!(
-        shown,
+        urls,
         ["http://a:1", "https://b.example:2", "http://[::1]:3"]
     );
     assert_eq!(parse_peers("a:1", true).unwrap()[0].scheme, Scheme::Https);
     let errors = parse_peers("a, b:0, ::1:3, [x]:1, :1", false).unwrap_err();
     assert_eq!(errors.len(), 5);
-    let twice = cluster("peers = 'a:1, a:1'");
+    let duplicated = cluster("peers = 'a:1, a:1'");
     assert_eq!(
-        keys(&twice.mistakes(Surroundings::default())),
+        error_keys(&duplicated.validate(SecuritySettings::default())),
         ["cluster.peers"]
     );
-    let itself = cluster("peers = 'a:1, 127.0.0.1:8086'");
-    assert_eq!(itself.mistakes(Surroundings::default()), [""; 0]);
+    let with_self = cluster("peers = 'a:1, 127.0.0.1:8086'");
+    assert_eq!(with_self.validate(SecuritySettings::default()), [""; 0]);
 }
 
 #[test]
-fn nodes_that_are_configured_alike_have_one_seed_set() {
-    let one = seed_set("a:1", ["c:1", "b:1"].into_iter());
-    let two = seed_set("b:1", ["a:1", "c:1", "b:1"].into_iter());
-    assert_eq!(one, two);
-    assert_eq!(one.text(), "a:1,b:1,c:1");
+fn equivalent_configs_have_same_seed_set() {
+    let first = seed_set("a:1", ["c:1", "b:1"].into_iter());
+    let second = seed_set("b:1", ["a:1", "c:1", "b:1"].into_iter());
+    assert_eq!(first, second);
+    assert_eq!(first.text(), "a:1,b:1,c:1");
     // The hash is stored on disk and compared between versions, so it must never change.
-    assert_eq!(one.hash(), 4_492_110_119_615_158_665);
-    assert_eq!(one.majority(), 2);
-    assert_ne!(one.hash(), seed_set("a:1", ["c:1"].into_iter()).hash());
+    assert_eq!(first.hash(), 4_492_110_119_615_158_665);
+    assert_eq!(first.majority(), 2);
+    assert_ne!(first.hash(), seed_set("a:1", ["c:1"].into_iter()).hash());
 }
 
 #[test]
-fn acknowledgements_are_a_number_or_the_majority() {
+fn min_acks_accepts_number_or_majority() {
     let number =
         cluster("[replication]\nmode = 'sync_quorum'\n[replication.sync_quorum]\nmin_acks = 3");
-    assert_eq!(number.replication.mode, Mode::SyncQuorum);
+    assert_eq!(number.replication.mode, ReplicationMode::SyncQuorum);
     assert_eq!(number.replication.sync_quorum.min_acks, MinAcks::Number(3));
     let text = cluster("[replication.sync_quorum]\nmin_acks = '2'");
     assert_eq!(text.replication.sync_quorum.min_acks, MinAcks::Number(2));

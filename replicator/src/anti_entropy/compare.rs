@@ -3,24 +3,24 @@
 use proto::v1::{Cells, CompareRequest, CompareResponse, Comparison, DifferingDay, DigestScope};
 use proto::{ClusterError, ErrorCode};
 
-use super::data::Data;
-use super::plan::{self, Pair};
+use super::plan::{self, TablePair};
+use super::replica::Replica;
 use crate::node::Node;
 
 /// Hours per day.
-const DAY: u32 = 24;
+const HOURS_PER_DAY: u32 = 24;
 /// Maximum number of days in a response.
-const DAYS_MAX: usize = 1000;
+const MAX_DAYS: usize = 1000;
 
 /// Compares this node's data with that of all peers. Changes nothing.
 pub async fn compare(node: &Node, request: &CompareRequest) -> CompareResponse {
     let mut peers = Vec::new();
     let mut schema_index = 0;
     for peer in node.directory.peers() {
-        let heard = node.directory.last_heard(&peer.address);
-        let sender = heard.and_then(|heard| heard.introduction.sender);
-        let compared = compare_one(node, &peer.address, request).await;
-        let (index, mut comparison) = compared.unwrap_or_else(|error| {
+        let heartbeat = node.directory.last_heartbeat(&peer.address);
+        let sender = heartbeat.and_then(|heartbeat| heartbeat.introduction.sender);
+        let result = compare_with_peer(node, &peer.address, request).await;
+        let (index, mut comparison) = result.unwrap_or_else(|error| {
             let comparison = Comparison {
                 error: error.message,
                 ..Comparison::default()
@@ -40,81 +40,87 @@ pub async fn compare(node: &Node, request: &CompareRequest) -> CompareResponse {
 }
 
 /// The digests of this node and of the peer.
-async fn digests(
-    (mine, theirs): (Data<'_>, Data<'_>),
+async fn fetch_digests(
+    (local_replica, peer_replica): (Replica<'_>, Replica<'_>),
     scopes: &[DigestScope],
     schema_index: u64,
 ) -> Result<(Vec<Cells>, Vec<Cells>), ClusterError> {
-    let (own, other) = tokio::try_join!(mine.digests(scopes), theirs.digests(scopes))?;
-    at_schema(schema_index, own.1)?;
-    at_schema(schema_index, other.1)?;
-    Ok((own.0, other.0))
+    let (local, remote) =
+        tokio::try_join!(local_replica.digests(scopes), peer_replica.digests(scopes))?;
+    check_schema_index(schema_index, local.1)?;
+    check_schema_index(schema_index, remote.1)?;
+    Ok((local.0, remote.0))
 }
 
 /// Fails if the responses are from different schema versions, because deletes may hide other values there.
-fn at_schema(expected: u64, found: u64) -> Result<(), ClusterError> {
-    match expected == found {
+fn check_schema_index(expected: u64, actual: u64) -> Result<(), ClusterError> {
+    match expected == actual {
         true => Ok(()),
         false => Err(ClusterError::new(
             ErrorCode::NotReady,
-            format!("schema index mismatch: expected {expected}, got {found}"),
+            format!("schema index mismatch: expected {expected}, got {actual}"),
         )),
     }
 }
 
-async fn compare_one(
+async fn compare_with_peer(
     node: &Node,
     peer: &str,
     request: &CompareRequest,
 ) -> Result<(u64, Comparison), ClusterError> {
-    let (mine, theirs) = (Data::Own(node), Data::Of(node, peer));
-    let (own, other) = tokio::try_join!(mine.tables(request.flush), theirs.tables(request.flush))?;
-    let schema_index = own.schema_index;
-    at_schema(schema_index, other.schema_index)?;
-    let mut pairs = plan::pairs(own.tables, other.tables, false);
+    let (local_replica, peer_replica) = (Replica::Local(node), Replica::Remote(node, peer));
+    let (local, remote) = tokio::try_join!(
+        local_replica.tables(request.flush),
+        peer_replica.tables(request.flush)
+    )?;
+    let schema_index = local.schema_index;
+    check_schema_index(schema_index, remote.schema_index)?;
+    let mut pairs = plan::pair_tables(local.tables, remote.tables, false);
     let database = request.database.as_str();
     pairs.retain(|pair| database.is_empty() || pair.id.database == database);
     let mut comparison = Comparison {
         tables: pairs.len() as u64,
-        busy_hours: pairs.iter().map(|pair| pair.without.len() as u64).sum(),
+        busy_hours: pairs.iter().map(|pair| pair.busy_hours.len() as u64).sum(),
         ..Comparison::default()
     };
-    let all_busy = pairs.iter().filter(|pair| pair.is_busy).count() as u64;
-    comparison.busy_hours += all_busy;
+    let busy_table_count = pairs.iter().filter(|pair| pair.is_busy).count() as u64;
+    comparison.busy_hours += busy_table_count;
     pairs.retain(|pair| !pair.is_busy);
-    let scopes: Vec<_> = pairs.iter().map(Pair::whole).collect();
-    let (own, other) = digests((mine, theirs), &scopes, schema_index).await?;
-    let sums = own.into_iter().zip(other);
+    let scopes: Vec<_> = pairs.iter().map(TablePair::full_scope).collect();
+    let (local, remote) =
+        fetch_digests((local_replica, peer_replica), &scopes, schema_index).await?;
+    let digests = local.into_iter().zip(remote);
     for (pair, _) in pairs
         .iter()
-        .zip(sums)
-        .filter(|(_, (own, other))| own != other)
+        .zip(digests)
+        .filter(|(_, (local, remote))| local != remote)
     {
-        let scope = [pair.scope((pair.from_hour, i64::MAX), DAY)];
-        let (own, other) = digests((mine, theirs), &scope, schema_index).await?;
-        let values = |cells: &Cells, hour| {
+        let scope = [pair.scope((pair.from_hour, i64::MAX), HOURS_PER_DAY)];
+        let (local, remote) =
+            fetch_digests((local_replica, peer_replica), &scope, schema_index).await?;
+        let cell_at = |cells: &Cells, hour| {
             let mut cells = cells.cells.iter();
             cells
                 .find(|cell| cell.hour == hour)
                 .copied()
                 .unwrap_or_default()
         };
-        let mut hours: Vec<i64> = own[0]
+        let mut hours: Vec<i64> = local[0]
             .cells
             .iter()
-            .chain(&other[0].cells)
+            .chain(&remote[0].cells)
             .map(|cell| cell.hour)
             .collect();
         hours.sort_unstable();
         hours.dedup();
         for hour in hours {
-            let (here, there) = (values(&own[0], hour), values(&other[0], hour));
-            if here != there && comparison.differing.len() < DAYS_MAX {
+            let (local_cell, remote_cell) = (cell_at(&local[0], hour), cell_at(&remote[0], hour));
+            if local_cell != remote_cell && comparison.differing.len() < MAX_DAYS {
                 comparison.differing.push(DifferingDay {
                     id: Some(pair.id.clone()),
-                    day: hour.div_euclid(i64::from(DAY)),
-                    values_here: here.values,
-                    values_there: there.values,
+                    day: hour.div_euclid(i64::from(HOURS_PER_DAY)),
+                    values_here: local_cell.values,
+                    values_there: remote_cell.values,
                 });
             }
         }

@@ -7,26 +7,26 @@ use proto::v1::{Cell, ComparedTable, DigestScope, TableId};
 /// The lengths of cells in hours, from coarse to fine: about a year, two months, a week, a day, an hour.
 pub const CELL_HOURS: [u32; 5] = [12_288, 1_536, 192, 24, 1];
 /// Up to this many values, fetching all rows is faster than narrowing the difference down.
-const VALUES_FEW: u64 = 50_000;
+const FETCH_ALL_MAX_VALUES: u64 = 50_000;
 /// Up to this many hours, all rows are fetched if this node has none.
-const HOURS_FEW: u32 = 24;
+const FETCH_ALL_MAX_HOURS: u32 = 24;
 
 /// Hours that a database excludes from comparisons in addition to the expired ones.
-const EXPIRING: i64 = 2;
+const EXPIRY_MARGIN_HOURS: i64 = 2;
 
 /// A measurement to compare between two nodes.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Pair {
+pub struct TablePair {
     pub id: TableId,
     /// Earlier hours are not compared.
     pub from_hour: i64,
     /// Hours that one of the nodes is writing to. They are not compared.
-    pub without: Vec<i64>,
+    pub busy_hours: Vec<i64>,
     /// Too many hours are being written to, so the measurement is skipped.
     pub is_busy: bool,
 }
 
-impl Pair {
+impl TablePair {
     /// The scope for a time range of the measurement.
     #[must_use]
     pub fn scope(&self, hours: (i64, i64), cell_hours: u32) -> DigestScope {
@@ -35,46 +35,50 @@ impl Pair {
             from_hour: hours.0.max(self.from_hour),
             to_hour: hours.1,
             cell_hours,
-            without_hours: self.without.clone(),
+            without_hours: self.busy_hours.clone(),
         }
     }
 
     /// The scope for the whole measurement.
     #[must_use]
-    pub fn whole(&self) -> DigestScope {
+    pub fn full_scope(&self) -> DigestScope {
         self.scope((self.from_hour, i64::MAX), 0)
     }
 }
 
 /// The measurements that either node has. `include_busy` adds the hours that are being written to.
 #[must_use]
-pub fn pairs(mine: Vec<ComparedTable>, theirs: Vec<ComparedTable>, all: bool) -> Vec<Pair> {
-    let mut pairs: BTreeMap<(String, String, String), Pair> = BTreeMap::new();
-    for table in mine.into_iter().chain(theirs) {
+pub fn pair_tables(
+    local: Vec<ComparedTable>,
+    remote: Vec<ComparedTable>,
+    include_busy: bool,
+) -> Vec<TablePair> {
+    let mut pairs: BTreeMap<(String, String, String), TablePair> = BTreeMap::new();
+    for table in local.into_iter().chain(remote) {
         let id = table.id.unwrap_or_default();
         let key = (
             id.database.clone(),
             id.measurement.clone(),
             id.policy.clone(),
         );
-        let pair = pairs.entry(key).or_insert_with(|| Pair {
+        let pair = pairs.entry(key).or_insert_with(|| TablePair {
             id,
             from_hour: i64::MIN,
-            without: Vec::new(),
+            busy_hours: Vec::new(),
             is_busy: false,
         });
         // Hours in which points expire may differ for a while, but their remaining points count when everything is
         // compared.
-        let from_hour = match all {
-            true => table.from_hour.saturating_sub(EXPIRING),
+        let from_hour = match include_busy {
+            true => table.from_hour.saturating_sub(EXPIRY_MARGIN_HOURS),
             false => table.from_hour,
         };
         pair.from_hour = pair.from_hour.max(from_hour);
-        if !all {
+        if !include_busy {
             pair.is_busy |= table.all_busy;
-            pair.without.extend(table.busy_hours);
-            pair.without.sort_unstable();
-            pair.without.dedup();
+            pair.busy_hours.extend(table.busy_hours);
+            pair.busy_hours.sort_unstable();
+            pair.busy_hours.dedup();
         }
     }
     pairs.into_values().collect()
@@ -82,43 +86,49 @@ pub fn pairs(mine: Vec<ComparedTable>, theirs: Vec<ComparedTable>, all: bool) ->
 
 /// The next step for a time range that differs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Next {
+pub enum RepairStep {
     /// Compare smaller cells.
-    Closer { hours: (i64, i64), level: usize },
+    Subdivide { hours: (i64, i64), level: usize },
     /// Fetch all its rows.
-    All { hours: (i64, i64), values: u64 },
+    FetchAll { hours: (i64, i64), values: u64 },
     /// Fetch the rows of series that differ.
-    Series { hours: (i64, i64), values: u64 },
+    FetchSeries { hours: (i64, i64), values: u64 },
 }
 
 /// The steps that follow from a comparison of cells at one level, newest first.
 #[must_use]
-pub fn next(hours: (i64, i64), level: usize, mine: &[Cell], theirs: &[Cell]) -> Vec<Next> {
-    let own: BTreeMap<i64, &Cell> = mine.iter().map(|cell| (cell.hour, cell)).collect();
+pub fn next_steps(
+    hours: (i64, i64),
+    level: usize,
+    local: &[Cell],
+    remote: &[Cell],
+) -> Vec<RepairStep> {
+    let local_by_hour: BTreeMap<i64, &Cell> = local.iter().map(|cell| (cell.hour, cell)).collect();
     let length = CELL_HOURS[level];
-    let differing = theirs
+    let differing = remote
         .iter()
         .rev()
-        .filter(|cell| own.get(&cell.hour) != Some(cell));
+        .filter(|cell| local_by_hour.get(&cell.hour) != Some(cell));
     differing
         .map(|cell| {
             let last = cell.hour.saturating_add(i64::from(length) - 1);
-            let part = (cell.hour.max(hours.0), last.min(hours.1));
-            let has_none = !own.contains_key(&cell.hour);
+            let cell_range = (cell.hour.max(hours.0), last.min(hours.1));
+            let is_missing_locally = !local_by_hour.contains_key(&cell.hour);
             let values = cell.values;
-            if values <= VALUES_FEW || has_none && length <= HOURS_FEW {
-                Next::All {
-                    hours: part,
+            if values <= FETCH_ALL_MAX_VALUES || is_missing_locally && length <= FETCH_ALL_MAX_HOURS
+            {
+                RepairStep::FetchAll {
+                    hours: cell_range,
                     values,
                 }
             } else if length == 1 {
-                Next::Series {
-                    hours: part,
+                RepairStep::FetchSeries {
+                    hours: cell_range,
                     values,
                 }
             } else {
-                Next::Closer {
-                    hours: part,
+                RepairStep::Subdivide {
+                    hours: cell_range,
                     level: level + 1,
                 }
             }
@@ -152,57 +162,66 @@ mod tests {
     }
 
     #[test]
-    fn hours_that_one_of_both_writes_to_do_not_count() {
-        let (mine, theirs) = (
+    fn hours_busy_on_either_node_are_excluded() {
+        let (local, remote) = (
             vec![table("a", &[3, 7]), table("b", &[])],
             vec![table("a", &[7, 9, 10]), table("c", &[])],
         );
-        let found = pairs(mine.clone(), theirs.clone(), false);
-        let names: Vec<&str> = found
+        let table_pairs = pair_tables(local.clone(), remote.clone(), false);
+        let names: Vec<&str> = table_pairs
             .iter()
             .map(|pair| pair.id.measurement.as_str())
             .collect();
         assert_eq!(names, ["a", "b", "c"]);
-        assert_eq!(found[0].without, [3, 7, 9, 10]);
-        assert_eq!(found[0].from_hour, 3);
-        assert!(pairs(mine, theirs, true)[0].without.is_empty());
+        assert_eq!(table_pairs[0].busy_hours, [3, 7, 9, 10]);
+        assert_eq!(table_pairs[0].from_hour, 3);
+        assert!(pair_tables(local, remote, true)[0].busy_hours.is_empty());
     }
 
     #[test]
-    fn what_differs_is_looked_at_closer_until_it_is_worth_fetching() {
-        let many = VALUES_FEW + 1;
-        let all = (0, i64::MAX);
-        assert_eq!(next(all, 0, &[cell(0, 5)], &[cell(0, 5)]), []);
+    fn differing_range_is_subdivided_until_cheap_to_fetch() {
+        let many_values = FETCH_ALL_MAX_VALUES + 1;
+        let all_hours = (0, i64::MAX);
+        assert_eq!(next_steps(all_hours, 0, &[cell(0, 5)], &[cell(0, 5)]), []);
         assert_eq!(
-            next(all, 0, &[cell(0, 5)], &[]),
+            next_steps(all_hours, 0, &[cell(0, 5)], &[]),
             [],
             "only the peer lacks data"
         );
-        let closer = next(all, 0, &[cell(0, 5)], &[cell(0, many)]);
+        let steps = next_steps(all_hours, 0, &[cell(0, 5)], &[cell(0, many_values)]);
         assert_eq!(
-            closer,
-            [Next::Closer {
+            steps,
+            [RepairStep::Subdivide {
                 hours: (0, 12_287),
                 level: 1
             }]
         );
-        let day = next((5, 100), 3, &[], &[cell(0, many), cell(24, many)]);
-        let all = |hours| Next::All {
+        let day_steps = next_steps(
+            (5, 100),
+            3,
+            &[],
+            &[cell(0, many_values), cell(24, many_values)],
+        );
+        let fetch_all = |hours| RepairStep::FetchAll {
             hours,
-            values: many,
+            values: many_values,
         };
-        assert_eq!(day, [all((24, 47)), all((5, 23))], "newest first");
-        let hour = next((0, 9), 4, &[cell(7, 5)], &[cell(7, many)]);
         assert_eq!(
-            hour,
-            [Next::Series {
+            day_steps,
+            [fetch_all((24, 47)), fetch_all((5, 23))],
+            "newest first"
+        );
+        let hour_steps = next_steps((0, 9), 4, &[cell(7, 5)], &[cell(7, many_values)]);
+        assert_eq!(
+            hour_steps,
+            [RepairStep::FetchSeries {
                 hours: (7, 7),
-                values: many
+                values: many_values
             }]
         );
         assert!(matches!(
-            next((0, 9), 0, &[cell(0, 5)], &[cell(0, 6)])[..],
-            [Next::All { hours: (0, 9), .. }]
+            next_steps((0, 9), 0, &[cell(0, 5)], &[cell(0, 6)])[..],
+            [RepairStep::FetchAll { hours: (0, 9), .. }]
         ));
     }
 }

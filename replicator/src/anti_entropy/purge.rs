@@ -11,80 +11,105 @@ use crate::node::Node;
 use crate::schema::propose;
 
 /// Anti-entropy intervals between two purges.
-const ROUNDS: u64 = 60;
+const INTERVALS_PER_PURGE: u64 = 60;
 /// The number of bits in a version below its milliseconds.
 const VERSION_BITS: u32 = 22;
 
 /// The version below which every member has all writes and deletes; `None` if a member is unreachable or incomplete.
 /// `local_version` is the replicated version of this node, `schema_index` the index of its last schema change.
 #[must_use]
-pub fn settled_everywhere(
-    (own, applied): (u64, u64),
-    others: &[String],
-    heard: &[Introduction],
+pub fn min_replicated_version(
+    (local_version, schema_index): (u64, u64),
+    other_members: &[String],
+    live_peers: &[Introduction],
 ) -> Option<u64> {
-    let of_member = |address: &String| {
-        let is_meant = |peer: &&Introduction| {
+    let member_version = |address: &String| {
+        let has_address = |peer: &&Introduction| {
             let sender = peer.sender.as_ref();
             sender.is_some_and(|sender| sender.cluster_addr == *address)
         };
-        let peer = heard.iter().find(is_meant)?;
-        let has_all = peer.is_whole && peer.schema_index >= applied;
-        (has_all && peer.settled_version > 0).then_some(peer.settled_version)
+        let peer = live_peers.iter().find(has_address)?;
+        let is_caught_up = peer.is_whole && peer.schema_index >= schema_index;
+        (is_caught_up && peer.settled_version > 0).then_some(peer.settled_version)
     };
-    let all: Option<Vec<u64>> = others.iter().map(of_member).collect();
-    all?.into_iter()
-        .chain([own])
+    let versions: Option<Vec<u64>> = other_members.iter().map(member_version).collect();
+    versions?
+        .into_iter()
+        .chain([local_version])
         .min()
-        .filter(|below| *below > 0)
+        .filter(|version| *version > 0)
 }
 
 /// Updates how far all peers have come with this node's WAL. Proposes a purge if this node is the leader.
-pub async fn look(node: &Arc<Node>) {
-    let Some(state) = node.observed.state.borrow().clone() else {
+pub async fn maybe_purge(node: &Arc<Node>) {
+    let Some(state) = node.database_status.state.borrow().clone() else {
         return;
     };
     let raft = node.raft.view.borrow().clone();
-    let own = node.address().to_string();
+    let local_address = node.address().to_string();
     let members = raft
         .members
         .iter()
         .map(|member| member.cluster_addr.clone());
-    let others: Vec<String> = members.filter(|address| *address != own).collect();
-    let feed = node.sending.feed.read().clone();
-    let Some(feed) = feed.filter(|feed| feed.log.0 == state.log_id && !raft.members.is_empty())
+    let other_members: Vec<String> = members
+        .filter(|address| *address != local_address)
+        .collect();
+    let queue = node.replication.queue.read().clone();
+    let Some(queue) =
+        queue.filter(|queue| queue.wal_id.0 == state.log_id && !raft.members.is_empty())
     else {
-        node.settling.forget();
+        node.replicated_version.reset();
         return;
     };
     // Hints of an earlier WAL may be older than everything in the current one.
-    if node.sending.hinting.of_earlier_logs.load(Ordering::Relaxed) {
+    if node
+        .replication
+        .hint_log
+        .has_earlier_wals
+        .load(Ordering::Relaxed)
+    {
         return;
     }
-    let answered = feed.read(|feed| {
-        let cursors = others.iter().map(|address| feed.peers().get(address));
-        let answered =
-            cursors.map(|cursor| cursor.map_or(0, |cursor| cursor.answered.max(cursor.seen)));
-        answered.min().unwrap_or(u64::MAX)
+    let confirmed = queue.read(|queue| {
+        let cursors = other_members
+            .iter()
+            .map(|address| queue.peers().get(address));
+        let confirmed = cursors
+            .map(|cursor| cursor.map_or(0, |cursor| cursor.confirmed.max(cursor.scanned_through)));
+        confirmed.min().unwrap_or(u64::MAX)
     });
     let visible = state.positions.map_or(0, |positions| positions.visible);
-    let written = (visible, state.version);
-    let settled = node.settling.look(written, answered);
+    let wal_head = (visible, state.version);
+    let replicated_version = node.replicated_version.update(wal_head, confirmed);
     if !raft.is_leader || state.syncing || !state.gaps.is_empty() {
         return;
     }
-    let heard = node.directory.heard_within(node.silence()).into_iter();
-    let heard: Vec<Introduction> = heard.map(|heard| heard.introduction).collect();
-    let Some(below) = settled_everywhere((settled, state.schema_index), &others, &heard) else {
+    let heartbeats = node
+        .directory
+        .heartbeats_within(node.peer_timeout())
+        .into_iter();
+    let live_peers: Vec<Introduction> =
+        heartbeats.map(|heartbeat| heartbeat.introduction).collect();
+    let Some(purge_below) = min_replicated_version(
+        (replicated_version, state.schema_index),
+        &other_members,
+        &live_peers,
+    ) else {
         return;
     };
-    let each_ms = node.config.cluster.anti_entropy_interval_secs * 1000 * ROUNDS;
-    if below < state.purged_below.saturating_add(each_ms << VERSION_BITS) {
+    let interval_ms = node.config.cluster.anti_entropy_interval_secs * 1000 * INTERVALS_PER_PURGE;
+    if purge_below
+        < state
+            .purged_below
+            .saturating_add(interval_ms << VERSION_BITS)
+    {
         return;
     }
     let change = Change {
         pins: Vec::new(),
-        kind: Some(Kind::PurgeTombstones(PurgeTombstones { below })),
+        kind: Some(Kind::PurgeTombstones(PurgeTombstones {
+            below: purge_below,
+        })),
     };
     let request = ProposeRequest {
         request_id: propose::new_request_id(node).into(),
@@ -102,33 +127,45 @@ mod tests {
     use proto::v1::Sender;
 
     #[test]
-    fn the_member_that_is_farthest_behind_decides() {
-        let peer = |address: &str, is_whole, settled_version| Introduction {
+    fn slowest_member_limits_purge_version() {
+        let peer = |address: &str, is_complete, settled_version| Introduction {
             sender: Some(Sender {
                 cluster_addr: address.into(),
                 ..Sender::default()
             }),
-            is_whole,
+            is_whole: is_complete,
             settled_version,
             schema_index: 3,
             ..Introduction::default()
         };
-        let others = ["b".to_string(), "c".to_string()];
-        let settled = |heard: &[Introduction]| settled_everywhere((50, 3), &others, heard);
-        assert_eq!(settled(&[peer("b", true, 40)]), None, "no heartbeat from c");
-        let all = [peer("b", true, 40), peer("c", true, 60)];
-        assert_eq!(settled(&all), Some(40));
-        let behind = Introduction {
-            schema_index: 2,
-            ..all[1].clone()
+        let other_members = ["b".to_string(), "c".to_string()];
+        let min_version = |live_peers: &[Introduction]| {
+            min_replicated_version((50, 3), &other_members, live_peers)
         };
         assert_eq!(
-            settled(&[all[0].clone(), behind]),
+            min_version(&[peer("b", true, 40)]),
+            None,
+            "no heartbeat from c"
+        );
+        let live_peers = [peer("b", true, 40), peer("c", true, 60)];
+        assert_eq!(min_version(&live_peers), Some(40));
+        let lagging = Introduction {
+            schema_index: 2,
+            ..live_peers[1].clone()
+        };
+        assert_eq!(
+            min_version(&[live_peers[0].clone(), lagging]),
             None,
             "it lacks a delete"
         );
-        assert_eq!(settled(&[peer("b", true, 40), peer("c", false, 60)]), None);
-        assert_eq!(settled(&[peer("b", true, 0), peer("c", true, 60)]), None);
-        assert_eq!(settled_everywhere((50, 3), &[], &[]), Some(50));
+        assert_eq!(
+            min_version(&[peer("b", true, 40), peer("c", false, 60)]),
+            None
+        );
+        assert_eq!(
+            min_version(&[peer("b", true, 0), peer("c", true, 60)]),
+            None
+        );
+        assert_eq!(min_replicated_version((50, 3), &[], &[]), Some(50));
     }
 }

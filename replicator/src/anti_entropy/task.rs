@@ -7,32 +7,32 @@ use proto::ClusterError;
 use proto::v1::{Gap, Introduction, Member, StateResponse, Watermark};
 use tokio::time::Instant;
 
-use super::filling::{Filling, Next};
-use super::lost::{Lost, is_lost};
+use super::initial_sync::{InitialSync, SyncStep};
+use super::lost_gaps::{LostGaps, is_lost};
 use super::purge;
-use super::session::Session;
-use crate::database_monitor::refresh;
-use crate::hello::introduction::address_of;
+use super::session::RepairSession;
+use crate::database_monitor::refresh_state;
+use crate::heartbeat::introduction::sender_address;
 use crate::node::Node;
-use crate::reminder::Reminder;
+use crate::reminder::WarningThrottle;
 
 /// Interval between two checks.
-const LOOK_EACH: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a failed session.
-const PAUSE: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The gaps that close once this node has all data of a peer: gaps in the peer's own WAL, and gaps that a complete peer
 /// has received. If no node has a WAL any more, the other nodes have everything that is left of it. `wal_ids` are the
 /// WAL ids of all members, or `None` while some are unknown.
-fn closed_by(peer: &Introduction, gaps: &[Gap], logs: Option<&[u64]>) -> Vec<Watermark> {
+fn gaps_closed_by(peer: &Introduction, gaps: &[Gap], wal_ids: Option<&[u64]>) -> Vec<Watermark> {
     let closes = |gap: &&Gap| {
-        let has_come = |mark: &Watermark| {
-            mark.origin_node == gap.origin_node
-                && mark.log_id == gap.log_id
-                && mark.position >= gap.through
+        let covers_gap = |watermark: &Watermark| {
+            watermark.origin_node == gap.origin_node
+                && watermark.log_id == gap.log_id
+                && watermark.position >= gap.through
         };
-        let has_all = || is_lost(gap, logs) || peer.watermarks.iter().any(has_come);
-        peer.log_id == gap.log_id || peer.is_whole && has_all()
+        let has_entries = || is_lost(gap, wal_ids) || peer.watermarks.iter().any(covers_gap);
+        peer.log_id == gap.log_id || peer.is_whole && has_entries()
     };
     let closed = gaps.iter().filter(closes).map(|gap| Watermark {
         origin_node: gap.origin_node,
@@ -44,129 +44,134 @@ fn closed_by(peer: &Introduction, gaps: &[Gap], logs: Option<&[u64]>) -> Vec<Wat
 
 /// The peer that can close the most gaps, and these gaps.
 #[must_use]
-pub fn whom_to_ask(
+pub fn best_repair_peer(
     gaps: &[Gap],
-    heard: &[Introduction],
-    logs: Option<&[u64]>,
+    live_peers: &[Introduction],
+    wal_ids: Option<&[u64]>,
 ) -> Option<(String, Vec<Watermark>)> {
-    let of_peer = heard.iter().filter_map(|peer| {
-        let closed = closed_by(peer, gaps, logs);
-        (!closed.is_empty()).then(|| (address_of(peer), closed))
+    let candidates = live_peers.iter().filter_map(|peer| {
+        let closed = gaps_closed_by(peer, gaps, wal_ids);
+        (!closed.is_empty()).then(|| (sender_address(peer), closed))
     });
-    of_peer.max_by_key(|(_, closed)| closed.len())
+    candidates.max_by_key(|(_, closed)| closed.len())
 }
 
 /// The WAL ids of the other members as they last reported them; `None` until each has sent a heartbeat.
-fn logs_of_members(node: &Node) -> Option<Vec<u64>> {
-    let others = other_members(node);
-    let log = |address: &String| Some(node.directory.last_heard(address)?.introduction.log_id);
-    let logs: Option<Vec<u64>> = others.iter().map(log).collect();
-    logs.filter(|logs| !logs.is_empty())
+fn member_wal_ids(node: &Node) -> Option<Vec<u64>> {
+    let members = other_members(node);
+    let wal_id =
+        |address: &String| Some(node.directory.last_heartbeat(address)?.introduction.log_id);
+    let wal_ids: Option<Vec<u64>> = members.iter().map(wal_id).collect();
+    wal_ids.filter(|wal_ids| !wal_ids.is_empty())
 }
 
 /// Whether this node is the only member, so that it has no peer to fetch data from.
-fn is_alone(node: &Node) -> bool {
+fn is_only_member(node: &Node) -> bool {
     let raft = node.raft.view.borrow();
-    let is_own = |member: &Member| member.raft_id == raft.raft_id;
-    raft.is_leader && !raft.members.is_empty() && raft.members.iter().all(is_own)
+    let is_local = |member: &Member| member.raft_id == raft.raft_id;
+    raft.is_leader && !raft.members.is_empty() && raft.members.iter().all(is_local)
 }
 
 /// A session to run.
-struct Step {
+struct SessionPlan {
     peer: String,
     /// The gaps that the session closes.
-    closed: Vec<Watermark>,
+    closed_gaps: Vec<Watermark>,
     /// Fetch everything, because the node started empty or no node has all of a WAL.
-    fills: bool,
+    is_full_sync: bool,
 }
 
 /// The next session of the initial sync; `None` once the node is complete.
-fn fill(
-    (node, filling): (&Node, &Filling),
+fn plan_initial_sync(
+    (node, initial_sync): (&Node, &InitialSync),
     state: &StateResponse,
-    heard: &[Introduction],
-) -> Option<Result<Step, String>> {
-    if is_alone(node) {
+    live_peers: &[Introduction],
+) -> Option<Result<SessionPlan, String>> {
+    if is_only_member(node) {
         return None;
     }
-    match filling.next(&other_members(node), heard) {
-        Next::Ask(peer) => Some(Ok(Step {
-            peer: address_of(peer),
-            closed: closed_by(peer, &state.gaps, logs_of_members(node).as_deref()),
-            fills: true,
+    match initial_sync.next_step(&other_members(node), live_peers) {
+        SyncStep::FetchFrom(peer) => Some(Ok(SessionPlan {
+            peer: sender_address(peer),
+            closed_gaps: gaps_closed_by(peer, &state.gaps, member_wal_ids(node).as_deref()),
+            is_full_sync: true,
         })),
-        Next::End => None,
-        Next::Wait(reason) => Some(Err(reason)),
+        SyncStep::Finish => None,
+        SyncStep::Wait(reason) => Some(Err(reason)),
     }
 }
 
 /// Runs sessions when they are due. Never returns.
 pub async fn run(node: Arc<Node>) {
     let interval = Duration::from_secs(node.config.cluster.anti_entropy_interval_secs);
-    let (mut last, mut turn) = (Instant::now(), 0);
-    let (mut filling, mut lost) = (Filling::default(), Lost::default());
-    let mut told = Reminder::default();
+    let (mut last_session_at, mut peer_index) = (Instant::now(), 0);
+    let (mut initial_sync, mut lost_gaps) = (InitialSync::default(), LostGaps::default());
+    let mut reminder = WarningThrottle::default();
     loop {
-        tokio::time::sleep(LOOK_EACH).await;
-        purge::look(&node).await;
-        let state = node.observed.state.borrow().clone();
+        tokio::time::sleep(POLL_INTERVAL).await;
+        purge::maybe_purge(&node).await;
+        let state = node.database_status.state.borrow().clone();
         let Some(state) = state.filter(|state| !state.cluster_id.is_empty()) else {
             continue;
         };
-        let heard = heard_members(&node);
+        let live_peers = live_members(&node);
         if state.syncing {
             // The initial sync runs even if anti-entropy is disabled, because the node answers no queries until it is
             // complete.
-            match fill((&node, &filling), &state, &heard) {
+            match plan_initial_sync((&node, &initial_sync), &state, &live_peers) {
                 None => {
-                    end_syncing(&node).await;
-                    filling = Filling::default();
+                    finish_initial_sync(&node).await;
+                    initial_sync = InitialSync::default();
                 }
-                Some(Ok(step)) => {
-                    let mut heard = heard.iter();
-                    let was_whole = heard.any(|one| one.is_whole && address_of(one) == step.peer);
-                    let peer = step.peer.clone();
-                    let has_given = look(&node, step).await.is_ok();
-                    filling.note(&peer, was_whole, has_given);
-                    if !has_given {
-                        tokio::time::sleep(PAUSE).await;
+                Some(Ok(plan)) => {
+                    let mut peers = live_peers.iter();
+                    let was_complete =
+                        peers.any(|peer| peer.is_whole && sender_address(peer) == plan.peer);
+                    let peer = plan.peer.clone();
+                    let succeeded = run_session(&node, plan).await.is_ok();
+                    initial_sync.record_attempt(&peer, was_complete, succeeded);
+                    if !succeeded {
+                        tokio::time::sleep(RETRY_DELAY).await;
                     }
                 }
-                Some(Err(reason)) if told.is_due() => tracing::warn!(
+                Some(Err(reason)) if reminder.is_due() => tracing::warn!(
                     "this node answers no queries until it has the data of the other nodes: {reason}"
                 ),
                 Some(Err(_)) => {}
             }
             continue;
         }
-        if !node.config.cluster.anti_entropy_enabled || heard.is_empty() {
+        if !node.config.cluster.anti_entropy_enabled || live_peers.is_empty() {
             continue;
         }
-        let logs = logs_of_members(&node);
-        let step = match whom_to_ask(&state.gaps, &heard, logs.as_deref()) {
-            Some((peer, closed)) => Step {
+        let wal_ids = member_wal_ids(&node);
+        let plan = match best_repair_peer(&state.gaps, &live_peers, wal_ids.as_deref()) {
+            Some((peer, closed_gaps)) => SessionPlan {
                 peer,
-                closed,
-                fills: false,
+                closed_gaps,
+                is_full_sync: false,
             },
-            None if last.elapsed() < interval => continue,
+            None if last_session_at.elapsed() < interval => continue,
             None => {
-                last = Instant::now();
-                turn = (turn + 1) % heard.len();
-                let peer = address_of(&heard[turn]);
-                lost.look(&state.gaps, logs.as_deref());
-                Step {
-                    closed: lost.closed_by(&peer, &other_members(&node)),
-                    fills: !lost.is_empty(),
+                last_session_at = Instant::now();
+                peer_index = (peer_index + 1) % live_peers.len();
+                let peer = sender_address(&live_peers[peer_index]);
+                lost_gaps.update(&state.gaps, wal_ids.as_deref());
+                SessionPlan {
+                    closed_gaps: lost_gaps.closed_by(&peer, &other_members(&node)),
+                    is_full_sync: !lost_gaps.is_empty(),
                     peer,
                 }
             }
         };
-        let (peer, has_all) = (step.peer.clone(), step.fills || !step.closed.is_empty());
-        match look(&node, step).await {
-            Ok(()) if has_all => lost.note(&peer),
+        let (peer, fetches_everything) = (
+            plan.peer.clone(),
+            plan.is_full_sync || !plan.closed_gaps.is_empty(),
+        );
+        match run_session(&node, plan).await {
+            Ok(()) if fetches_everything => lost_gaps.record_fetch(&peer),
             Ok(()) => {}
-            Err(_) => tokio::time::sleep(PAUSE).await,
+            Err(_) => tokio::time::sleep(RETRY_DELAY).await,
         }
     }
 }
@@ -181,50 +186,58 @@ fn other_members(node: &Node) -> Vec<String> {
 }
 
 /// The recent introductions of the other members, except blocked ones.
-fn heard_members(node: &Node) -> Vec<Introduction> {
+fn live_members(node: &Node) -> Vec<Introduction> {
     let members = other_members(node);
-    let heard = node.directory.heard_within(node.silence()).into_iter();
-    let heard = heard.map(|heard| heard.introduction);
-    heard
+    let heartbeats = node
+        .directory
+        .heartbeats_within(node.peer_timeout())
+        .into_iter();
+    let introductions = heartbeats.map(|heartbeat| heartbeat.introduction);
+    introductions
         .filter(|peer| {
-            let address = address_of(peer);
-            members.contains(&address) && node.directory.blocked(&address).is_none()
+            let address = sender_address(peer);
+            members.contains(&address) && node.directory.block_reason(&address).is_none()
         })
         .collect()
 }
 
-async fn end_syncing(node: &Node) {
+async fn finish_initial_sync(node: &Node) {
     if let Err(error) = node.database.set_syncing(false).await {
         tracing::warn!(%error, "cannot mark the initial sync as complete in the database");
     }
-    refresh(node).await;
+    refresh_state(node).await;
 }
 
 /// Runs a session and closes the gaps that it covers.
-async fn look(node: &Node, step: Step) -> Result<(), ClusterError> {
-    let Step {
+async fn run_session(node: &Node, plan: SessionPlan) -> Result<(), ClusterError> {
+    let SessionPlan {
         peer,
-        closed,
-        fills,
-    } = step;
-    let (peer, has_gaps) = (peer.as_str(), !closed.is_empty());
-    if has_gaps || fills {
-        tracing::info!(peer, gaps = closed.len(), fills, "fetching missing data");
+        closed_gaps,
+        is_full_sync,
+    } = plan;
+    let (peer, has_gaps) = (peer.as_str(), !closed_gaps.is_empty());
+    if has_gaps || is_full_sync {
+        tracing::info!(
+            peer,
+            gaps = closed_gaps.len(),
+            fills = is_full_sync,
+            "fetching missing data"
+        );
     }
-    let began = Instant::now();
-    let outcome = Session::run(node, peer, has_gaps || fills).await;
-    let at_ms = node.wall.ms();
-    node.sessions.note(peer, (began, at_ms), &outcome);
+    let started_at = Instant::now();
+    let outcome = RepairSession::run(node, peer, has_gaps || is_full_sync).await;
+    let at_ms = node.clock.now_ms();
+    node.sessions.record(peer, (started_at, at_ms), &outcome);
     let report = outcome.inspect_err(|error| {
         tracing::warn!(peer, %error, "cannot compare data with a peer; will retry");
     })?;
-    if report.differing > 0 {
-        let (rows, took) = (report.rows, began.elapsed());
-        tracing::info!(peer, rows, ?took, "fetched missing data");
+    if report.differing_ranges > 0 {
+        let (rows, elapsed) = (report.rows, started_at.elapsed());
+        tracing::info!(peer, rows, took = ?elapsed, "fetched missing data");
     }
     if has_gaps {
-        node.database.close_gaps(closed).await?;
-        refresh(node).await;
+        node.database.close_gaps(closed_gaps).await?;
+        refresh_state(node).await;
     }
     Ok(())
 }
@@ -234,14 +247,14 @@ mod tests {
     use super::*;
     use proto::v1::Sender;
 
-    fn peer(address: &str, log_id: u64, is_whole: bool, position: u64) -> Introduction {
+    fn peer(address: &str, log_id: u64, is_complete: bool, position: u64) -> Introduction {
         Introduction {
             sender: Some(Sender {
                 cluster_addr: address.into(),
                 ..Sender::default()
             }),
             log_id,
-            is_whole,
+            is_whole: is_complete,
             watermarks: vec![Watermark {
                 origin_node: 1,
                 log_id: 7,
@@ -252,42 +265,47 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_closed_by_who_wrote_the_log_or_lacks_nothing() {
+    fn gap_is_closed_by_wal_origin_or_complete_peer() {
         let gap = |log_id, through| Gap {
             origin_node: 1,
             log_id,
             after: 0,
             through,
         };
-        let asked = |gaps: &[Gap], heard: &[Introduction]| {
-            whom_to_ask(gaps, heard, None).map(|(address, closed)| (address, closed.len()))
+        let best_peer = |gaps: &[Gap], live_peers: &[Introduction]| {
+            best_repair_peer(gaps, live_peers, None)
+                .map(|(address, closed)| (address, closed.len()))
         };
         let gaps = [gap(7, 100), gap(8, 5)];
-        assert_eq!(asked(&[], &[peer("a", 7, true, 0)]), None);
+        assert_eq!(best_peer(&[], &[peer("a", 7, true, 0)]), None);
         assert_eq!(
-            asked(&gaps, &[peer("a", 7, false, 0)]),
+            best_peer(&gaps, &[peer("a", 7, false, 0)]),
             Some(("a".into(), 1))
         );
         assert_eq!(
-            asked(&gaps, &[peer("b", 9, true, 99)]),
+            best_peer(&gaps, &[peer("b", 9, true, 99)]),
             None,
             "its watermark is too low"
         );
         assert_eq!(
-            asked(&gaps, &[peer("b", 9, false, 100)]),
+            best_peer(&gaps, &[peer("b", 9, false, 100)]),
             None,
             "it has gaps itself"
         );
-        let heard = [peer("b", 9, true, 100), peer("c", 8, true, 100)];
-        assert_eq!(asked(&gaps, &heard), Some(("c".into(), 2)));
+        let live_peers = [peer("b", 9, true, 100), peer("c", 8, true, 100)];
+        assert_eq!(best_peer(&gaps, &live_peers), Some(("c".into(), 2)));
         // The node that wrote WAL 7 is gone for good, and no other node has all of it.
-        let (whole, lacking) = (peer("b", 9, true, 99), peer("d", 10, false, 99));
-        let lost = |peer: &Introduction, logs: &[u64]| {
-            let asked = whom_to_ask(&gaps[..1], std::slice::from_ref(peer), Some(logs));
-            asked.map(|(address, _)| address)
+        let (complete, incomplete) = (peer("b", 9, true, 99), peer("d", 10, false, 99));
+        let source_for_lost_gap = |peer: &Introduction, wal_ids: &[u64]| {
+            let choice = best_repair_peer(&gaps[..1], std::slice::from_ref(peer), Some(wal_ids));
+            choice.map(|(address, _)| address)
         };
-        assert_eq!(lost(&whole, &[9, 10]), Some("b".into()));
-        assert_eq!(lost(&whole, &[9, 7]), None, "it may come back");
-        assert_eq!(lost(&lacking, &[9, 10]), None);
+        assert_eq!(source_for_lost_gap(&complete, &[9, 10]), Some("b".into()));
+        assert_eq!(
+            source_for_lost_gap(&complete, &[9, 7]),
+            None,
+            "it may come back"
+        );
+        assert_eq!(source_for_lost_gap(&incomplete, &[9, 10]), None);
     }
 }

@@ -1,5 +1,5 @@
 //! Founds or joins a cluster automatically.
 
-pub mod alone;
 pub mod plan;
+pub mod standalone;
 pub mod task;

@@ -15,37 +15,37 @@ use openraft::raft::{
 };
 use openraft::storage::Snapshot;
 use openraft::{EntryPayload, OptionalSend, Vote};
-use proto::limits::{CHANGE_BYTES_MAX, CHUNK_BYTES_MAX};
+use proto::limits::{MAX_CHANGE_BYTES, MAX_CHUNK_BYTES};
 use proto::v1::{RaftMessage, RaftSnapshotChunk, RaftSnapshotHeader};
 use proto::{ClusterError, ErrorCode};
 
-use crate::hello::moved;
+use crate::heartbeat::address_change;
 use crate::node::Node;
-use crate::peer::directory::Calls;
-use crate::raft::runtime::PATIENCE;
+use crate::peer::directory::PeerRpcClient;
+use crate::raft::runtime::TIMEOUT_FACTOR;
 use crate::raft::types::{RaftNode, TypeConfig, decode, encode};
 
-const VOTE_LIMIT: Duration = Duration::from_secs(2);
-const SNAPSHOT_LIMIT: Duration = Duration::from_secs(120);
+const VOTE_TIMEOUT: Duration = Duration::from_secs(2);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Creates connections to members.
-pub struct Network {
+pub struct RaftConnector {
     pub node: Arc<Node>,
 }
 
 /// A connection to one member.
-pub struct Connection {
+pub struct RaftConnection {
     node: Arc<Node>,
     target: u64,
     address: String,
 }
 
-impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Connection;
+impl RaftNetworkFactory<TypeConfig> for RaftConnector {
+    type Network = RaftConnection;
 
-    async fn new_client(&mut self, target: u64, node: &RaftNode) -> Connection {
+    async fn new_client(&mut self, target: u64, node: &RaftNode) -> RaftConnection {
         self.node.directory.add(&node.addr);
-        Connection {
+        RaftConnection {
             node: self.node.clone(),
             target,
             address: node.addr.clone(),
@@ -53,9 +53,9 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-type Failure<E> = RPCError<u64, RaftNode, E>;
+type RpcFailure<E> = RPCError<u64, RaftNode, E>;
 
-fn unreachable<E: std::error::Error>(error: &ClusterError) -> Failure<E> {
+fn unreachable<E: std::error::Error>(error: &ClusterError) -> RpcFailure<E> {
     RPCError::Unreachable(Unreachable::new(error))
 }
 
@@ -65,16 +65,16 @@ fn is_too_large(request: &AppendEntriesRequest<TypeConfig>) -> bool {
         EntryPayload::Normal(proposal) => proposal.change.len(),
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     });
-    request.entries.len() > 1 && bytes.sum::<usize>() > CHANGE_BYTES_MAX
+    request.entries.len() > 1 && bytes.sum::<usize>() > MAX_CHANGE_BYTES
 }
 
-impl Connection {
-    fn calls(&self) -> Result<Calls, ClusterError> {
-        let address = moved::address_of(&self.node, self.target, &self.address);
-        if let Some(reason) = self.node.directory.blocked(&address) {
+impl RaftConnection {
+    fn client(&self) -> Result<PeerRpcClient, ClusterError> {
+        let address = address_change::current_address(&self.node, self.target, &self.address);
+        if let Some(reason) = self.node.directory.block_reason(&address) {
             return Err(ClusterError::new(ErrorCode::NotReady, reason));
         }
-        self.node.directory.raft_calls(&address).ok_or_else(|| {
+        self.node.directory.raft_client(&address).ok_or_else(|| {
             ClusterError::new(ErrorCode::NotReady, format!("{address} is not a member"))
         })
     }
@@ -90,19 +90,22 @@ impl Connection {
     async fn append(
         &self,
         request: &AppendEntriesRequest<TypeConfig>,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<AppendEntriesResponse<u64>, ClusterError> {
         let message = self.message(encode(request)?);
-        let request = self.node.directory.request(message, limit);
-        let answer = self.calls()?.append(request).await?;
-        decode(&answer.into_inner().payload)
+        let request = self.node.directory.request(message, timeout);
+        let response = self.client()?.append(request).await?;
+        decode(&response.into_inner().payload)
     }
 
-    async fn ask(&self, request: &VoteRequest<u64>) -> Result<VoteResponse<u64>, ClusterError> {
+    async fn request_vote(
+        &self,
+        request: &VoteRequest<u64>,
+    ) -> Result<VoteResponse<u64>, ClusterError> {
         let message = self.message(encode(request)?);
-        let request = self.node.directory.request(message, VOTE_LIMIT);
-        let answer = self.calls()?.vote(request).await?;
-        decode(&answer.into_inner().payload)
+        let request = self.node.directory.request(message, VOTE_TIMEOUT);
+        let response = self.client()?.vote(request).await?;
+        decode(&response.into_inner().payload)
     }
 
     async fn send_snapshot(
@@ -121,38 +124,39 @@ impl Connection {
             header: Some(header),
             data: Bytes::new(),
         }];
-        chunks.extend(data.chunks(CHUNK_BYTES_MAX).map(|data| RaftSnapshotChunk {
+        chunks.extend(data.chunks(MAX_CHUNK_BYTES).map(|data| RaftSnapshotChunk {
             header: None,
             data: Bytes::copy_from_slice(data),
         }));
         let chunks = tokio_stream::iter(chunks);
-        let request = self.node.directory.request(chunks, SNAPSHOT_LIMIT);
-        let answer = self.calls()?.install_snapshot(request).await?;
-        decode(&answer.into_inner().payload)
+        let request = self.node.directory.request(chunks, SNAPSHOT_TIMEOUT);
+        let response = self.client()?.install_snapshot(request).await?;
+        decode(&response.into_inner().payload)
     }
 }
 
-impl RaftNetwork<TypeConfig> for Connection {
+impl RaftNetwork<TypeConfig> for RaftConnection {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, Failure<RaftError<u64>>> {
+    ) -> Result<AppendEntriesResponse<u64>, RpcFailure<RaftError<u64>>> {
         if is_too_large(&rpc) {
             // Each entry fits into a message by itself.
             return Err(RPCError::PayloadTooLarge(
                 PayloadTooLarge::new_entries_hint(1),
             ));
         }
-        let answer = self.append(&rpc, option.hard_ttl() * PATIENCE).await;
-        answer.map_err(|error| unreachable(&error))
+        let result = self.append(&rpc, option.hard_ttl() * TIMEOUT_FACTOR).await;
+        result.map_err(|error| unreachable(&error))
     }
 
     async fn install_snapshot(
         &mut self,
         _rpc: InstallSnapshotRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<InstallSnapshotResponse<u64>, Failure<RaftError<u64, InstallSnapshotError>>> {
+    ) -> Result<InstallSnapshotResponse<u64>, RpcFailure<RaftError<u64, InstallSnapshotError>>>
+    {
         let error = ClusterError::new(ErrorCode::Internal, "chunked snapshots are not supported");
         Err(RPCError::Network(NetworkError::new(&error)))
     }
@@ -161,9 +165,9 @@ impl RaftNetwork<TypeConfig> for Connection {
         &mut self,
         rpc: VoteRequest<u64>,
         _option: RPCOption,
-    ) -> Result<VoteResponse<u64>, Failure<RaftError<u64>>> {
-        let answer = self.ask(&rpc).await;
-        answer.map_err(|error| unreachable(&error))
+    ) -> Result<VoteResponse<u64>, RpcFailure<RaftError<u64>>> {
+        let result = self.request_vote(&rpc).await;
+        result.map_err(|error| unreachable(&error))
     }
 
     async fn full_snapshot(
@@ -175,8 +179,8 @@ impl RaftNetwork<TypeConfig> for Connection {
     ) -> Result<SnapshotResponse<u64>, StreamingError<TypeConfig, Fatal<u64>>> {
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = self.send_snapshot(&vote, snapshot) => {
-                sent.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))
+            result = self.send_snapshot(&vote, snapshot) => {
+                result.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))
             }
         }
     }

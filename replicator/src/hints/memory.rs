@@ -4,69 +4,84 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 use proto::LogId;
-use proto::frame::{ENTRIES_MAX, Frame};
+use proto::frame::{Frame, MAX_ENTRIES};
 
-use super::{HeldLog, HintError, HintStore};
-use crate::feed::state::Range;
+use super::{HintError, HintStore, HintedWal};
+use crate::replication::state::HintRange;
 
 /// Hints in memory.
 #[derive(Debug, Default)]
-pub struct MemoryHints {
-    logs: Mutex<BTreeMap<LogId, Log>>,
+pub struct MemoryHintStore {
+    wals: Mutex<BTreeMap<LogId, WalHints>>,
 }
 
-type Log = (HeldLog, BTreeMap<u64, Frame>);
+type WalHints = (HintedWal, BTreeMap<u64, Frame>);
 
-impl HintStore for MemoryHints {
-    fn logs(&self) -> Result<Vec<HeldLog>, HintError> {
-        let mut held: Vec<_> = self.logs.lock().values().map(|(held, _)| *held).collect();
-        held.sort_by_key(|held| held.epoch);
-        Ok(held)
+impl HintStore for MemoryHintStore {
+    fn wals(&self) -> Result<Vec<HintedWal>, HintError> {
+        let mut hinted_wals: Vec<_> = self
+            .wals
+            .lock()
+            .values()
+            .map(|(hinted, _)| *hinted)
+            .collect();
+        hinted_wals.sort_by_key(|hinted| hinted.epoch);
+        Ok(hinted_wals)
     }
 
-    fn append(&self, log: LogId, range: Range, frames: &[Frame]) -> Result<(), HintError> {
-        let mut logs = self.logs.lock();
-        let epoch = logs
+    fn append(&self, wal_id: LogId, range: HintRange, frames: &[Frame]) -> Result<(), HintError> {
+        let mut wals = self.wals.lock();
+        let epoch = wals
             .values()
-            .map(|(held, _)| held.epoch + 1)
+            .map(|(hinted, _)| hinted.epoch + 1)
             .max()
             .unwrap_or(1);
-        let fresh = HeldLog { log, epoch, range };
-        let (held, kept) = logs.entry(log).or_insert((fresh, BTreeMap::new()));
-        held.range = range;
-        kept.extend(frames.iter().map(|frame| (frame.position, frame.clone())));
+        let new_wal = HintedWal {
+            wal_id,
+            epoch,
+            range,
+        };
+        let (hinted, stored_frames) = wals.entry(wal_id).or_insert((new_wal, BTreeMap::new()));
+        hinted.range = range;
+        stored_frames.extend(frames.iter().map(|frame| (frame.position, frame.clone())));
         Ok(())
     }
 
-    fn read(&self, log: LogId, after: u64, bytes_max: usize) -> Result<Vec<Frame>, HintError> {
-        let logs = self.logs.lock();
-        let Some((_, kept)) = logs.get(&log) else {
+    fn read(&self, wal_id: LogId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError> {
+        let wals = self.wals.lock();
+        let Some((_, stored_frames)) = wals.get(&wal_id) else {
             return Ok(Vec::new());
         };
         let mut bytes = 0;
-        let above = kept.range(after + 1..).map(|(_, frame)| frame);
+        let later_frames = stored_frames.range(after + 1..).map(|(_, frame)| frame);
         let fits = |frame: &&Frame| {
             let is_first = bytes == 0;
             bytes += frame.entry.len() + 1;
-            is_first || bytes <= bytes_max
+            is_first || bytes <= max_bytes
         };
-        Ok(above.take_while(fits).take(ENTRIES_MAX).cloned().collect())
+        Ok(later_frames
+            .take_while(fits)
+            .take(MAX_ENTRIES)
+            .cloned()
+            .collect())
     }
 
-    fn truncate(&self, log: LogId, through: u64, whole: bool) -> Result<(), HintError> {
-        let mut logs = self.logs.lock();
-        if whole {
-            logs.remove(&log);
-        } else if let Some((held, kept)) = logs.get_mut(&log) {
-            kept.retain(|position, _| *position > through);
-            held.range.from = held.range.from.max(through);
+    fn truncate(&self, wal_id: LogId, through: u64, remove_all: bool) -> Result<(), HintError> {
+        let mut wals = self.wals.lock();
+        if remove_all {
+            wals.remove(&wal_id);
+        } else if let Some((hinted, stored_frames)) = wals.get_mut(&wal_id) {
+            stored_frames.retain(|position, _| *position > through);
+            hinted.range.from = hinted.range.from.max(through);
         }
         Ok(())
     }
 
-    fn bytes(&self) -> u64 {
-        let logs = self.logs.lock();
-        let frames = logs.values().flat_map(|(_, kept)| kept.values());
+    fn size_bytes(&self) -> u64 {
+        let wals = self.wals.lock();
+        let frames = wals
+            .values()
+            .flat_map(|(_, stored_frames)| stored_frames.values());
         frames.map(|frame| frame.entry.len() as u64).sum()
     }
 }

@@ -7,51 +7,51 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use proto::LogId;
-use proto::frame::{ENTRIES_MAX, Frame};
+use proto::frame::{Frame, MAX_ENTRIES};
 use rocksdb::{DB, Direction, IteratorMode, ReadOptions, WriteBatch};
 
-use super::{HeldLog, HintError, HintStore};
-use crate::feed::state::Range;
+use super::{HintError, HintStore, HintedWal};
+use crate::replication::state::HintRange;
 use crate::rocks;
 
 /// Hints in a separate RocksDB database.
-pub struct RocksHints {
+pub struct RocksHintStore {
     db: DB,
     path: PathBuf,
-    held: Mutex<BTreeMap<LogId, HeldLog>>,
+    wals: Mutex<BTreeMap<LogId, HintedWal>>,
     is_poisoned: AtomicBool,
 }
 
-impl RocksHints {
+impl RocksHintStore {
     /// Opens or creates the database.
     ///
     /// # Errors
     /// When the directory cannot be used, or is in use.
     pub fn open(path: &Path) -> Result<Self, HintError> {
-        let failed = |message: String| HintError::Io {
+        let io_error = |message: String| HintError::Io {
             path: path.display().to_string(),
             message,
         };
-        let db = rocks::open(path, 16 << 20, || Ok(())).map_err(failed)?;
-        let mut held = BTreeMap::new();
+        let db = rocks::open(path, 16 << 20, || Ok(())).map_err(io_error)?;
+        let mut wals = BTreeMap::new();
         for item in db.iterator(IteratorMode::From(&[0], Direction::Forward)) {
-            let (key, value) = item.map_err(|error| failed(error.to_string()))?;
+            let (key, value) = item.map_err(|error| io_error(error.to_string()))?;
             if key.first() != Some(&0) {
                 break;
             }
-            let log =
-                held_of(&key, &value).ok_or_else(|| failed("corrupt metadata record".into()))?;
-            held.insert(log.log, log);
+            let hinted = decode_metadata(&key, &value)
+                .ok_or_else(|| io_error("corrupt metadata record".into()))?;
+            wals.insert(hinted.wal_id, hinted);
         }
         Ok(Self {
             db,
             path: path.to_path_buf(),
-            held: Mutex::new(held),
+            wals: Mutex::new(wals),
             is_poisoned: AtomicBool::new(false),
         })
     }
 
-    fn failed(&self, error: impl std::fmt::Display) -> HintError {
+    fn io_error(&self, error: impl std::fmt::Display) -> HintError {
         HintError::Io {
             path: self.path.display().to_string(),
             message: error.to_string(),
@@ -66,93 +66,110 @@ impl RocksHints {
         if self.is_poisoned.load(Ordering::Acquire) {
             return Err(poisoned("an earlier write failed".into()));
         }
-        self.db.write_opt(batch, &rocks::synced()).map_err(|error| {
-            // RocksDB reports a full disk as such. In that case nothing was written.
-            let text = error.to_string();
-            if text.contains("No space left") {
-                return self.failed(text);
-            }
-            self.is_poisoned.store(true, Ordering::Release);
-            poisoned(text)
-        })
+        self.db
+            .write_opt(batch, &rocks::sync_write_options())
+            .map_err(|error| {
+                // RocksDB reports a full disk as such. In that case nothing was written.
+                let message = error.to_string();
+                if message.contains("No space left") {
+                    return self.io_error(message);
+                }
+                self.is_poisoned.store(true, Ordering::Release);
+                poisoned(message)
+            })
     }
 }
 
-fn held_key(log: LogId) -> [u8; 9] {
+fn metadata_key(wal_id: LogId) -> [u8; 9] {
     let mut key = [0; 9];
-    key[1..].copy_from_slice(&log.0.to_be_bytes());
+    key[1..].copy_from_slice(&wal_id.0.to_be_bytes());
     key
 }
 
-fn held_value(held: &HeldLog) -> [u8; 20] {
+fn encode_metadata(hinted: &HintedWal) -> [u8; 20] {
     let mut value = [0; 20];
-    value[..4].copy_from_slice(&held.epoch.to_be_bytes());
-    value[4..12].copy_from_slice(&held.range.from.to_be_bytes());
-    value[12..].copy_from_slice(&held.range.through.to_be_bytes());
+    value[..4].copy_from_slice(&hinted.epoch.to_be_bytes());
+    value[4..12].copy_from_slice(&hinted.range.from.to_be_bytes());
+    value[12..].copy_from_slice(&hinted.range.through.to_be_bytes());
     value
 }
 
-fn held_of(key: &[u8], value: &[u8]) -> Option<HeldLog> {
-    let number = |at: usize| Some(u64::from_be_bytes(value.get(at..at + 8)?.try_into().ok()?));
-    Some(HeldLog {
-        log: LogId(u64::from_be_bytes(key.get(1..9)?.try_into().ok()?)),
+fn decode_metadata(key: &[u8], value: &[u8]) -> Option<HintedWal> {
+    let read_u64 = |offset: usize| {
+        Some(u64::from_be_bytes(
+            value.get(offset..offset + 8)?.try_into().ok()?,
+        ))
+    };
+    Some(HintedWal {
+        wal_id: LogId(u64::from_be_bytes(key.get(1..9)?.try_into().ok()?)),
         epoch: u32::from_be_bytes(value.get(..4)?.try_into().ok()?),
-        range: Range {
-            from: number(4)?,
-            through: number(12)?,
+        range: HintRange {
+            from: read_u64(4)?,
+            through: read_u64(12)?,
         },
     })
 }
 
-fn entry_key(held: &HeldLog, position: u64) -> [u8; 21] {
+fn entry_key(hinted: &HintedWal, position: u64) -> [u8; 21] {
     let mut key = [1; 21];
-    key[1..5].copy_from_slice(&held.epoch.to_be_bytes());
-    key[5..13].copy_from_slice(&held.log.0.to_be_bytes());
+    key[1..5].copy_from_slice(&hinted.epoch.to_be_bytes());
+    key[5..13].copy_from_slice(&hinted.wal_id.0.to_be_bytes());
     key[13..].copy_from_slice(&position.to_be_bytes());
     key
 }
 
-impl HintStore for RocksHints {
-    fn logs(&self) -> Result<Vec<HeldLog>, HintError> {
-        let mut held: Vec<_> = self.held.lock().values().copied().collect();
-        held.sort_by_key(|held| held.epoch);
-        Ok(held)
+impl HintStore for RocksHintStore {
+    fn wals(&self) -> Result<Vec<HintedWal>, HintError> {
+        let mut wals: Vec<_> = self.wals.lock().values().copied().collect();
+        wals.sort_by_key(|hinted| hinted.epoch);
+        Ok(wals)
     }
 
-    fn append(&self, log: LogId, range: Range, frames: &[Frame]) -> Result<(), HintError> {
-        let mut held = self.held.lock();
-        let next = || held.values().map(|held| held.epoch + 1).max().unwrap_or(1);
-        let epoch = held.get(&log).map_or_else(next, |held| held.epoch);
-        let now = HeldLog { log, epoch, range };
+    fn append(&self, wal_id: LogId, range: HintRange, frames: &[Frame]) -> Result<(), HintError> {
+        let mut wals = self.wals.lock();
+        let next_epoch = || {
+            wals.values()
+                .map(|hinted| hinted.epoch + 1)
+                .max()
+                .unwrap_or(1)
+        };
+        let epoch = wals
+            .get(&wal_id)
+            .map_or_else(next_epoch, |hinted| hinted.epoch);
+        let updated = HintedWal {
+            wal_id,
+            epoch,
+            range,
+        };
         let mut batch = WriteBatch::default();
-        batch.put(held_key(log), held_value(&now));
+        batch.put(metadata_key(wal_id), encode_metadata(&updated));
         for frame in frames {
-            batch.put(entry_key(&now, frame.position), &frame.entry);
+            batch.put(entry_key(&updated, frame.position), &frame.entry);
         }
         self.write(batch)?;
-        held.insert(log, now);
+        wals.insert(wal_id, updated);
         Ok(())
     }
 
-    fn read(&self, log: LogId, after: u64, bytes_max: usize) -> Result<Vec<Frame>, HintError> {
-        let Some(held) = self.held.lock().get(&log).copied() else {
+    fn read(&self, wal_id: LogId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError> {
+        let Some(hinted) = self.wals.lock().get(&wal_id).copied() else {
             return Ok(Vec::new());
         };
         let mut options = ReadOptions::default();
         options.fill_cache(false);
-        options.set_iterate_upper_bound(entry_key(&held, u64::MAX));
-        let from = entry_key(&held, after.saturating_add(1));
+        options.set_iterate_upper_bound(entry_key(&hinted, u64::MAX));
+        let from = entry_key(&hinted, after.saturating_add(1));
         let mode = IteratorMode::From(&from, Direction::Forward);
         let mut frames = Vec::new();
         let mut bytes = 0;
         for item in self.db.iterator_opt(mode, options) {
-            let (key, value) = item.map_err(|error| self.failed(error))?;
+            let (key, value) = item.map_err(|error| self.io_error(error))?;
             let position = key.get(13..21).and_then(|bytes| bytes.try_into().ok());
             let Some(position) = position.map(u64::from_be_bytes) else {
-                return Err(self.failed("corrupt entry key"));
+                return Err(self.io_error("corrupt entry key"));
             };
             bytes += value.len();
-            if !frames.is_empty() && (bytes > bytes_max || frames.len() == ENTRIES_MAX) {
+            if !frames.is_empty() && (bytes > max_bytes || frames.len() == MAX_ENTRIES) {
                 break;
             }
             frames.push(Frame {
@@ -163,38 +180,38 @@ impl HintStore for RocksHints {
         Ok(frames)
     }
 
-    fn truncate(&self, log: LogId, through: u64, whole: bool) -> Result<(), HintError> {
-        let mut held = self.held.lock();
-        let Some(before) = held.get(&log).copied() else {
+    fn truncate(&self, wal_id: LogId, through: u64, remove_all: bool) -> Result<(), HintError> {
+        let mut wals = self.wals.lock();
+        let Some(previous) = wals.get(&wal_id).copied() else {
             return Ok(());
         };
-        let end = if whole {
+        let end = if remove_all {
             u64::MAX
         } else {
             through.saturating_add(1)
         };
-        let (from, to) = (entry_key(&before, 0), entry_key(&before, end));
+        let (from, to) = (entry_key(&previous, 0), entry_key(&previous, end));
         let mut batch = WriteBatch::default();
         batch.delete_range(from, to);
-        let mut after = before;
-        after.range.from = before.range.from.max(through);
-        match whole {
-            true => batch.delete(held_key(log)),
-            false => batch.put(held_key(log), held_value(&after)),
+        let mut updated = previous;
+        updated.range.from = previous.range.from.max(through);
+        match remove_all {
+            true => batch.delete(metadata_key(wal_id)),
+            false => batch.put(metadata_key(wal_id), encode_metadata(&updated)),
         }
         self.write(batch)?;
-        match whole {
-            true => held.remove(&log),
-            false => held.insert(log, after),
+        match remove_all {
+            true => wals.remove(&wal_id),
+            false => wals.insert(wal_id, updated),
         };
         // Whole files are deleted at once. RocksDB removes the rest during compaction.
         self.db
             .delete_file_in_range(from, to)
-            .map_err(|error| self.failed(error))
+            .map_err(|error| self.io_error(error))
     }
 
-    fn bytes(&self) -> u64 {
-        let of = |name: &str| self.db.property_int_value(name).ok().flatten().unwrap_or(0);
-        of("rocksdb.total-sst-files-size") + of("rocksdb.cur-size-all-mem-tables")
+    fn size_bytes(&self) -> u64 {
+        let property = |name: &str| self.db.property_int_value(name).ok().flatten().unwrap_or(0);
+        property("rocksdb.total-sst-files-size") + property("rocksdb.cur-size-all-mem-tables")
     }
 }

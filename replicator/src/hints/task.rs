@@ -6,44 +6,44 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use proto::config::HintedHandoff;
-use proto::entry::Header;
+use proto::entry::EntryHeader;
 use tokio::sync::watch;
 
 use super::{HintError, HintStore};
-use crate::feed::shared::SharedFeed;
-use crate::wall::Wall;
+use crate::clock::NodeClock;
+use crate::replication::shared::SharedQueue;
 
 /// Largest write, in bytes.
-const WRITE_BYTES: usize = 1 << 20;
+const MAX_WRITE_BYTES: usize = 1 << 20;
 /// Delay between two writes, so that each write gathers more entries.
-const GATHER: Duration = Duration::from_millis(5);
-const TICK: Duration = Duration::from_millis(200);
-const RETRY: Duration = Duration::from_secs(1);
+const BATCH_DELAY: Duration = Duration::from_millis(5);
+const TICK_INTERVAL: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Ticks between two checks of the limits.
-const BOUNDS_EACH: u32 = 25;
+const TICKS_PER_LIMIT_CHECK: u32 = 25;
 
 /// The state of the hint log.
 #[derive(Debug, Default)]
-pub struct Hinting {
+pub struct HintLogState {
     pub bytes: AtomicU64,
     /// Whether the hint log has entries of earlier WALs of this node.
-    pub of_earlier_logs: AtomicBool,
+    pub has_earlier_wals: AtomicBool,
     /// Entries dropped because of the limits.
-    pub cut: AtomicU64,
-    pub written: AtomicU64,
+    pub dropped_count: AtomicU64,
+    pub written_count: AtomicU64,
     /// A sync failed, so the process must exit.
     pub is_poisoned: AtomicBool,
     /// The error of the last write.
-    pub failing: Mutex<Option<String>>,
+    pub last_error: Mutex<Option<String>>,
 }
 
 /// Maintains the hint log of one replication queue.
 pub struct HintTask {
-    pub feed: Arc<SharedFeed>,
+    pub queue: Arc<SharedQueue>,
     pub store: Arc<dyn HintStore>,
-    pub bounds: HintedHandoff,
-    pub state: Arc<Hinting>,
-    pub wall: Arc<dyn Wall>,
+    pub limits: HintedHandoff,
+    pub state: Arc<HintLogState>,
+    pub clock: Arc<dyn NodeClock>,
     /// Set when the process must exit.
     pub fatal: watch::Sender<Option<String>>,
 }
@@ -51,149 +51,158 @@ pub struct HintTask {
 impl HintTask {
     /// Runs until a sync fails.
     pub async fn run(self) {
-        let mut changes = self.feed.changes();
+        let mut changes = self.queue.subscribe();
         let mut rounds = 0_u32;
         loop {
-            let now = self.feed.now_ms();
-            self.feed.take(|feed| feed.tick(now));
-            let outcome = self.round(rounds.is_multiple_of(BOUNDS_EACH)).await;
+            let now = self.queue.now_ms();
+            self.queue.update_silently(|queue| queue.tick(now));
+            let outcome = self
+                .run_round(rounds.is_multiple_of(TICKS_PER_LIMIT_CHECK))
+                .await;
             rounds = rounds.wrapping_add(1);
             match outcome {
                 Ok(true) => {
-                    *self.state.failing.lock() = None;
-                    tokio::time::sleep(GATHER).await;
+                    *self.state.last_error.lock() = None;
+                    tokio::time::sleep(BATCH_DELAY).await;
                 }
                 Ok(false) => {
                     // While a peer lags, new entries are written soon.
                     let is_hinting = self
-                        .feed
-                        .read(|feed| feed.peers().values().any(|cursor| cursor.is_hinting));
+                        .queue
+                        .read(|queue| queue.peers().values().any(|cursor| cursor.is_hinting));
                     if is_hinting {
-                        let _over = tokio::time::timeout(TICK, changes.changed()).await;
-                        tokio::time::sleep(GATHER).await;
+                        let _timeout = tokio::time::timeout(TICK_INTERVAL, changes.changed()).await;
+                        tokio::time::sleep(BATCH_DELAY).await;
                     } else {
-                        tokio::time::sleep(TICK).await;
+                        tokio::time::sleep(TICK_INTERVAL).await;
                     }
                 }
                 Err(error) => {
                     tracing::error!(%error, "cannot write hints; the database's WAL keeps the entries");
-                    *self.state.failing.lock() = Some(error.to_string());
+                    *self.state.last_error.lock() = Some(error.to_string());
                     if matches!(error, HintError::Poisoned { .. }) {
                         self.state.is_poisoned.store(true, Ordering::Release);
                         self.fatal.send_replace(Some(error.to_string()));
                         return;
                     }
-                    tokio::time::sleep(RETRY).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
         }
     }
 
     /// Does one round of work. Returns whether there may be more.
-    async fn round(&self, with_bounds: bool) -> Result<bool, HintError> {
-        let log = self.feed.log;
-        if let Some((through, whole)) = self.feed.take(|feed| feed.take_unneeded_hints()) {
+    async fn run_round(&self, check_limits: bool) -> Result<bool, HintError> {
+        let wal_id = self.queue.wal_id;
+        if let Some((through, remove_all)) = self
+            .queue
+            .update_silently(|queue| queue.take_unneeded_hints())
+        {
             let store = self.store.clone();
-            blocking(move || store.truncate(log, through, whole)).await?;
+            run_blocking(move || store.truncate(wal_id, through, remove_all)).await?;
         }
-        if with_bounds {
-            self.hold_bounds().await?;
-            self.note_waiting().await?;
+        if check_limits {
+            self.enforce_limits().await?;
+            self.update_hint_ages().await?;
         }
-        let Some(work) = self
-            .feed
-            .read(|feed| feed.hint_work(WRITE_BYTES, with_bounds))
+        let Some(batch) = self
+            .queue
+            .read(|queue| queue.next_hint_batch(MAX_WRITE_BYTES, check_limits))
         else {
             return Ok(false);
         };
         let store = self.store.clone();
-        let (range, count) = (work.range, work.frames.len() as u64);
-        let work = blocking(move || {
-            store.append(log, range, &work.frames)?;
-            Ok(work)
+        let (range, count) = (batch.range, batch.frames.len() as u64);
+        let batch = run_blocking(move || {
+            store.append(wal_id, range, &batch.frames)?;
+            Ok(batch)
         })
         .await?;
-        self.feed.change(|feed| feed.hinted(&work));
-        self.state.written.fetch_add(count, Ordering::Relaxed);
+        self.queue
+            .update(|queue| queue.record_hints_written(&batch));
+        self.state.written_count.fetch_add(count, Ordering::Relaxed);
         Ok(true)
     }
 
     /// Determines the waiting time of peers whose next entries are only on disk.
-    async fn note_waiting(&self) -> Result<(), HintError> {
-        let below = self.feed.read(|feed| feed.below_memory());
-        if below.is_empty() {
+    async fn update_hint_ages(&self) -> Result<(), HintError> {
+        let lagging_peers = self.queue.read(|queue| queue.peers_behind_ring());
+        if lagging_peers.is_empty() {
             return Ok(());
         }
-        let (store, log) = (self.store.clone(), self.feed.log);
-        let waiting = blocking(move || {
-            let of_peer = |(peer, at): (String, u64)| {
-                let frames = store.read(log, at, 1)?;
+        let (store, wal_id) = (self.store.clone(), self.queue.wal_id);
+        let oldest_times = run_blocking(move || {
+            let read_oldest_time = |(peer, position): (String, u64)| {
+                let frames = store.read(wal_id, position, 1)?;
                 let first = frames
                     .iter()
-                    .find_map(|frame| Header::read(&frame.entry).ok());
-                Ok((peer, first.map_or(0, |header| header.millis())))
+                    .find_map(|frame| EntryHeader::read(&frame.entry).ok());
+                Ok((peer, first.map_or(0, |header| header.version_millis())))
             };
-            let waiting = below.into_iter().map(of_peer);
-            waiting.collect::<Result<Vec<_>, HintError>>()
+            let oldest_times = lagging_peers.into_iter().map(read_oldest_time);
+            oldest_times.collect::<Result<Vec<_>, HintError>>()
         })
         .await?;
-        self.feed.take(|feed| {
-            for (peer, hinted_ms) in &waiting {
-                feed.note_hinted(peer, *hinted_ms);
+        self.queue.update_silently(|queue| {
+            for (peer, time_ms) in &oldest_times {
+                queue.set_oldest_hint_ms(peer, *time_ms);
             }
         });
         Ok(())
     }
 
     /// Drops the oldest hints when the hint log exceeds its limits on size or age.
-    async fn hold_bounds(&self) -> Result<(), HintError> {
+    async fn enforce_limits(&self) -> Result<(), HintError> {
         let store = self.store.clone();
-        let Some(held) = self.feed.read(|feed| feed.hints()) else {
+        let Some(hint_range) = self.queue.read(|queue| queue.hint_range()) else {
             // Other WALs may still have hints.
-            let bytes = blocking(move || match store.logs()?.is_empty() {
+            let bytes = run_blocking(move || match store.wals()?.is_empty() {
                 true => Ok(0),
-                false => Ok(store.bytes()),
+                false => Ok(store.size_bytes()),
             })
             .await?;
             self.state.bytes.store(bytes, Ordering::Relaxed);
             return Ok(());
         };
-        let (log, bounds) = (self.feed.log, self.bounds.clone());
-        let now_ms = self.wall.ms();
-        let (bytes, cut) = blocking(move || {
-            let bytes = store.bytes();
-            let is_full = bytes > bounds.max_hint_mb << 20;
-            let oldest_ms = now_ms.saturating_sub(bounds.max_hint_age_secs.saturating_mul(1000));
-            let mut cut = held.from;
+        let (wal_id, limits) = (self.queue.wal_id, self.limits.clone());
+        let now_ms = self.clock.now_ms();
+        let (bytes, drop_through) = run_blocking(move || {
+            let bytes = store.size_bytes();
+            let is_full = bytes > limits.max_hint_mb << 20;
+            let oldest_ms = now_ms.saturating_sub(limits.max_hint_age_secs.saturating_mul(1000));
+            let mut drop_through = hint_range.from;
             // Drops a sixteenth of the range at a time.
-            let step = (held.through - held.from) / 16 + 1;
+            let step = (hint_range.through - hint_range.from) / 16 + 1;
             if is_full {
-                cut = (held.from + step).min(held.through);
+                drop_through = (hint_range.from + step).min(hint_range.through);
             }
             loop {
-                let frames = store.read(log, cut, WRITE_BYTES)?;
+                let frames = store.read(wal_id, drop_through, MAX_WRITE_BYTES)?;
                 let is_old = |entry: &[u8]| {
-                    Header::read(entry).is_ok_and(|header| header.millis() < oldest_ms)
+                    EntryHeader::read(entry).is_ok_and(|header| header.version_millis() < oldest_ms)
                 };
-                let old = frames.iter().take_while(|frame| is_old(&frame.entry));
-                match old.last() {
-                    Some(last) => cut = last.position,
+                let expired = frames.iter().take_while(|frame| is_old(&frame.entry));
+                match expired.last() {
+                    Some(last) => drop_through = last.position,
                     None => break,
                 }
             }
-            Ok((bytes, cut))
+            Ok((bytes, drop_through))
         })
         .await?;
         self.state.bytes.store(bytes, Ordering::Relaxed);
-        if cut > held.from {
+        if drop_through > hint_range.from {
             // The queue is updated before the hints are deleted, so that a concurrent reader checks again.
-            self.feed.change(|feed| feed.hints_cut(cut));
+            self.queue
+                .update(|queue| queue.record_hints_dropped(drop_through));
             let store = self.store.clone();
-            blocking(move || store.truncate(log, cut, false)).await?;
-            self.state.cut.fetch_add(cut - held.from, Ordering::Relaxed);
+            run_blocking(move || store.truncate(wal_id, drop_through, false)).await?;
+            self.state
+                .dropped_count
+                .fetch_add(drop_through - hint_range.from, Ordering::Relaxed);
             tracing::error!(
-                after = held.from,
-                through = cut,
+                after = hint_range.from,
+                through = drop_through,
                 "hints dropped: hinted_handoff.max_hint_mb or max_hint_age_secs is reached; a gap is reported \
                  to peers that lack them"
             );
@@ -202,7 +211,7 @@ impl HintTask {
     }
 }
 
-async fn blocking<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, HintError> + Send + 'static,
 ) -> Result<T, HintError> {
     let interrupted = |error: tokio::task::JoinError| HintError::Io {

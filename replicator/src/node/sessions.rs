@@ -10,32 +10,32 @@ use tokio::time::Instant;
 
 /// The result of a session.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Report {
+pub struct SessionReport {
     pub tables: u64,
     /// Hours that were skipped because they were being written to.
     pub busy_hours: u64,
     /// Time ranges that differed.
-    pub differing: u64,
+    pub differing_ranges: u64,
     pub rows: u64,
     pub bytes: u64,
 }
 
 /// The sessions of this node.
 #[derive(Debug, Default)]
-pub struct Sessions {
+pub struct SessionStats {
     /// Progress of the running session.
     percent: AtomicU32,
-    sessions: Mutex<BTreeMap<String, LastSession>>,
-    pub done: AtomicU64,
+    last_sessions: Mutex<BTreeMap<String, LastSession>>,
+    pub completed: AtomicU64,
     pub failed: AtomicU64,
-    pub differing: AtomicU64,
+    pub differing_ranges: AtomicU64,
     pub rows: AtomicU64,
     pub bytes: AtomicU64,
 }
 
-impl Sessions {
+impl SessionStats {
     /// Publishes the progress of the running session.
-    pub fn note_percent(&self, percent: u32) {
+    pub fn set_percent(&self, percent: u32) {
         self.percent.store(percent, Ordering::Relaxed);
     }
 
@@ -47,35 +47,35 @@ impl Sessions {
     /// The last session with a peer.
     #[must_use]
     pub fn last_session(&self, peer: &str) -> Option<LastSession> {
-        self.sessions.lock().get(peer).cloned()
+        self.last_sessions.lock().get(peer).cloned()
     }
 
-    pub fn note(
+    pub fn record(
         &self,
         peer: &str,
-        (began, at_ms): (Instant, u64),
-        outcome: &Result<Report, ClusterError>,
+        (started_at, at_ms): (Instant, u64),
+        outcome: &Result<SessionReport, ClusterError>,
     ) {
         let mut session = LastSession {
             at_ms,
-            took_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
+            took_ms: u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
             ..LastSession::default()
         };
         match outcome {
             Ok(report) => {
-                self.done.fetch_add(1, Ordering::Relaxed);
-                self.differing
-                    .fetch_add(report.differing, Ordering::Relaxed);
+                self.completed.fetch_add(1, Ordering::Relaxed);
+                self.differing_ranges
+                    .fetch_add(report.differing_ranges, Ordering::Relaxed);
                 self.rows.fetch_add(report.rows, Ordering::Relaxed);
                 self.bytes.fetch_add(report.bytes, Ordering::Relaxed);
                 session.rows = report.rows;
-                session.was_equal = report.differing == 0;
+                session.was_equal = report.differing_ranges == 0;
             }
             Err(error) => {
                 self.failed.fetch_add(1, Ordering::Relaxed);
                 session.error.clone_from(&error.message);
             }
         }
-        self.sessions.lock().insert(peer.to_string(), session);
+        self.last_sessions.lock().insert(peer.to_string(), session);
     }
 }

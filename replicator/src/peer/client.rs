@@ -9,33 +9,33 @@ use hyper::client::conn::http1;
 use hyper::header::HeaderValue;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
-use proto::config::Peer;
-use proto::frame::{self, Body, header};
+use proto::config::PeerAddress;
+use proto::frame::{self, EncodedBody, header};
 
 use super::connect::{CONNECT_TIMEOUT, connect};
-use super::directory::Directory;
+use super::directory::PeerDirectory;
 use super::tls::SharedTls;
-use crate::feed::state::Batch;
+use crate::replication::state::EntryBatch;
 use crate::sockets::Sockets;
 
 /// Largest accepted response, in bytes.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 /// The slowest acceptable transfer rate.
-const BYTES_PER_SECOND: u64 = 64 << 10;
+const MIN_BYTES_PER_SECOND: u64 = 64 << 10;
 
 /// Identifies the sender in every request.
 #[derive(Debug, Clone)]
-pub struct Sender {
-    pub node: u32,
-    pub log: String,
+pub struct RequestOrigin {
+    pub node_id: u32,
+    pub wal_id: String,
     /// Empty until the cluster id is known.
-    pub cluster: String,
+    pub cluster_id: String,
     pub secret: String,
 }
 
 /// The response to a request with entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct PeerResponse {
     pub status: u16,
     pub watermark: Option<u64>,
     pub db_id: Option<u64>,
@@ -43,12 +43,12 @@ pub struct Answer {
     pub dropped_through: Option<u64>,
     pub retry_after: Option<Duration>,
     /// The response body.
-    pub text: String,
+    pub body: String,
 }
 
 /// A connection to a peer's database.
 pub struct PeerClient {
-    peer: Peer,
+    peer: PeerAddress,
     tls: SharedTls,
     sockets: Arc<dyn Sockets>,
     connection: Option<http1::SendRequest<Full<Bytes>>>,
@@ -56,7 +56,7 @@ pub struct PeerClient {
 
 impl PeerClient {
     #[must_use]
-    pub fn new(peer: Peer, directory: &Directory) -> Self {
+    pub fn new(peer: PeerAddress, directory: &PeerDirectory) -> Self {
         Self {
             peer,
             tls: directory.tls().clone(),
@@ -71,18 +71,18 @@ impl PeerClient {
     /// When there is no response. The peer may have stored the entries anyway.
     pub async fn send(
         &mut self,
-        sender: &Sender,
-        batch: &Batch,
-        body: Body,
-    ) -> Result<Answer, String> {
+        sender: &RequestOrigin,
+        batch: &EntryBatch,
+        body: EncodedBody,
+    ) -> Result<PeerResponse, String> {
         let mut request = Request::builder()
             .method(Method::POST)
             .uri("/write")
             .header(hyper::header::HOST, &self.peer.address)
             .header(hyper::header::CONTENT_TYPE, frame::CONTENT_TYPE)
             .header(header::REPLICATED, "true")
-            .header(header::ORIGIN_NODE, sender.node)
-            .header(header::ORIGIN_LOG, &sender.log)
+            .header(header::ORIGIN_NODE, sender.node_id)
+            .header(header::ORIGIN_LOG, &sender.wal_id)
             .header(header::AFTER, batch.after)
             .header(header::THROUGH, batch.through);
         if body.is_compressed {
@@ -92,18 +92,18 @@ impl PeerClient {
             request = request.header(header::GAP, "true");
         }
         for (name, value) in [
-            (header::CLUSTER, &sender.cluster),
+            (header::CLUSTER, &sender.cluster_id),
             (header::CLUSTER_SECRET, &sender.secret),
         ] {
             if !value.is_empty() {
                 request = request.header(name, value);
             }
         }
-        let limit = Duration::from_secs(10 + body.bytes.len() as u64 / BYTES_PER_SECOND);
+        let timeout = Duration::from_secs(10 + body.bytes.len() as u64 / MIN_BYTES_PER_SECOND);
         let request = request
             .body(Full::new(body.bytes))
             .map_err(|error| error.to_string())?;
-        self.call(request, limit).await
+        self.call(request, timeout).await
     }
 
     /// Fetches a page from the peer's database.
@@ -122,10 +122,10 @@ impl PeerClient {
         let request = request
             .body(Full::default())
             .map_err(|error| error.to_string())?;
-        let answer = self.call(request, Duration::from_secs(3)).await?;
-        match answer.status {
-            200 => Ok(answer.text),
-            status => Err(format!("{path}: {status} {}", answer.text)),
+        let response = self.call(request, Duration::from_secs(3)).await?;
+        match response.status {
+            200 => Ok(response.body),
+            status => Err(format!("{path}: {status} {}", response.body)),
         }
     }
 
@@ -133,7 +133,7 @@ impl PeerClient {
     ///
     /// # Errors
     /// When there is no response.
-    pub async fn lets_in(
+    pub async fn accepts_credentials(
         &mut self,
         path: &str,
         authorization: &HeaderValue,
@@ -145,13 +145,13 @@ impl PeerClient {
             .header(hyper::header::AUTHORIZATION, authorization)
             .body(Full::default())
             .map_err(|error| error.to_string())?;
-        let answering = async {
+        let exchange = async {
             let mut connection = self.open().await?;
-            let answer = connection.send_request(request).await;
-            answer.map_err(|error| error.to_string())
+            let response = connection.send_request(request).await;
+            response.map_err(|error| error.to_string())
         };
-        let answer = tokio::time::timeout(CONNECT_TIMEOUT, answering).await;
-        let status = answer.map_err(|error| error.to_string())??.status();
+        let response = tokio::time::timeout(CONNECT_TIMEOUT, exchange).await;
+        let status = response.map_err(|error| error.to_string())??.status();
         // During an upgrade, a database of an older version may reject the method. It does so only after it has
         // accepted the credentials.
         Ok(status.is_success() || status == StatusCode::METHOD_NOT_ALLOWED)
@@ -160,40 +160,41 @@ impl PeerClient {
     async fn call(
         &mut self,
         request: Request<Full<Bytes>>,
-        limit: Duration,
-    ) -> Result<Answer, String> {
+        timeout: Duration,
+    ) -> Result<PeerResponse, String> {
         // Taken out, so that an error leaves no connection behind.
         let mut connection = match self.connection.take() {
             Some(connection) if !connection.is_closed() => connection,
             _ => self.open().await?,
         };
-        let answering = async {
+        let exchange = async {
             connection
                 .ready()
                 .await
                 .map_err(|error| error.to_string())?;
-            let answer = connection.send_request(request).await;
-            let (head, body) = answer.map_err(|error| error.to_string())?.into_parts();
-            let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
+            let response = connection.send_request(request).await;
+            let (head, body) = response.map_err(|error| error.to_string())?.into_parts();
+            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
             let body = body.map_err(|error| error.to_string())?.to_bytes();
-            Ok::<_, String>(answer_of(&head, &body))
+            Ok::<_, String>(parse_response(&head, &body))
         };
-        let answer = tokio::time::timeout(limit, answering)
+        let response = tokio::time::timeout(timeout, exchange)
             .await
-            .map_err(|_| format!("no response within {} s", limit.as_secs()))??;
+            .map_err(|_| format!("no response within {} s", timeout.as_secs()))??;
         self.connection = Some(connection);
-        Ok(answer)
+        Ok(response)
     }
 
     async fn open(&self) -> Result<http1::SendRequest<Full<Bytes>>, String> {
-        let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", self.peer.address);
+        let describe_error =
+            |error: &dyn std::fmt::Display| format!("{}: {error}", self.peer.address);
         let (address, scheme) = (&self.peer.address, self.peer.scheme);
         let tls = self.tls.get().http1;
         let stream = connect(self.sockets.as_ref(), address, scheme, &tls);
-        let stream = stream.await.map_err(|error| failed(&error))?;
+        let stream = stream.await.map_err(|error| describe_error(&error))?;
         let (sender, connection) = http1::handshake(TokioIo::new(stream))
             .await
-            .map_err(|error| failed(&error))?;
+            .map_err(|error| describe_error(&error))?;
         tokio::spawn(async move {
             if let Err(error) = connection.await {
                 tracing::debug!(%error, "a connection to a peer ended");
@@ -203,20 +204,20 @@ impl PeerClient {
     }
 }
 
-fn answer_of(head: &hyper::http::response::Parts, body: &[u8]) -> Answer {
-    let text = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
-    let number = |name: &str| text(name).and_then(|value| value.parse().ok());
+fn parse_response(head: &hyper::http::response::Parts, body: &[u8]) -> PeerResponse {
+    let header_text = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
+    let header_number = |name: &str| header_text(name).and_then(|value| value.parse().ok());
     let retry_after = match head.status {
-        StatusCode::SERVICE_UNAVAILABLE => number("retry-after").map(Duration::from_secs),
+        StatusCode::SERVICE_UNAVAILABLE => header_number("retry-after").map(Duration::from_secs),
         _ => None,
     };
-    Answer {
+    PeerResponse {
         status: head.status.as_u16(),
-        watermark: number(header::WATERMARK),
-        db_id: text(header::DB_ID).and_then(|id| u64::from_str_radix(id, 16).ok()),
-        node_id: text(header::NODE_ID).and_then(|id| id.parse().ok()),
-        dropped_through: number(header::DROPPED),
+        watermark: header_number(header::WATERMARK),
+        db_id: header_text(header::DB_ID).and_then(|id| u64::from_str_radix(id, 16).ok()),
+        node_id: header_text(header::NODE_ID).and_then(|id| id.parse().ok()),
+        dropped_through: header_number(header::DROPPED),
         retry_after,
-        text: String::from_utf8_lossy(body).into_owned(),
+        body: String::from_utf8_lossy(body).into_owned(),
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto::config::{Scheme, host_of};
+use proto::config::{Scheme, host_part};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio_rustls::TlsConnector;
@@ -33,7 +33,7 @@ pub async fn connect(
         if scheme == Scheme::Http {
             return Ok(Either::Left(stream));
         }
-        let host = host_of(address)
+        let host = host_part(address)
             .trim_start_matches('[')
             .trim_end_matches(']');
         let name = ServerName::try_from(host.to_string())

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use proto::config::{Peer, REPLICATOR_PORT, Scheme, host_of};
+use proto::config::{PeerAddress, REPLICATOR_PORT, Scheme, host_part};
 use proto::frame::header;
-use proto::limits::MESSAGE_BYTES_MAX;
+use proto::limits::MAX_MESSAGE_BYTES;
 use proto::v1::Introduction;
 use proto::v1::peer_client::PeerClient;
 use tokio::time::Instant;
@@ -16,103 +16,106 @@ use tonic::Request;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 
-use super::clock::{ClusterTime, Exchange, Samples};
+use super::cluster_time::{ClockExchange, ClockSamples, ClusterTime};
 use super::connect::connect;
 use super::tls::SharedTls;
+use crate::clock::NodeClock;
 use crate::sockets::Sockets;
-use crate::wall::Wall;
 
 /// Clocks of peers that have been silent for longer do not count.
-const CLOCK_AGE: Duration = Duration::from_secs(30);
+const MAX_CLOCK_SAMPLE_AGE: Duration = Duration::from_secs(30);
 
 /// gRPC client of another replicator.
-pub type Calls = PeerClient<Channel>;
+pub type PeerRpcClient = PeerClient<Channel>;
 
 /// The last introduction of a peer.
 #[derive(Debug, Clone)]
-pub struct Heard {
-    pub at: Instant,
+pub struct Heartbeat {
+    pub received_at: Instant,
     /// Milliseconds since 1970.
     pub wall_ms: u64,
     pub introduction: Introduction,
 }
 
-struct Known {
-    peer: Peer,
+struct PeerInfo {
+    peer: PeerAddress,
     /// The address of its replicator, once known.
     replicator_addr: Option<String>,
-    calls: Option<(String, Calls)>,
+    client: Option<(String, PeerRpcClient)>,
     /// A separate connection, so that nothing delays heartbeats.
-    raft_calls: Option<(String, Calls)>,
-    heard: Option<Heard>,
-    samples: Samples,
+    raft_client: Option<(String, PeerRpcClient)>,
+    last_heartbeat: Option<Heartbeat>,
+    clock_samples: ClockSamples,
     /// The reason why this node does not communicate with the peer.
-    blocked: Option<String>,
+    block_reason: Option<String>,
     /// Whether the peer was contacted, with or without a response.
-    was_asked: bool,
+    was_contacted: bool,
     /// The time of the first failed request since the last response, and the latest error. The peer may still send a
     /// heartbeat to this node.
-    silent: Option<(Instant, String)>,
+    outage: Option<(Instant, String)>,
 }
 
 /// All other nodes, by the address of their database.
-pub struct Directory {
-    pub own: String,
+pub struct PeerDirectory {
+    pub local_address: String,
     sockets: Arc<dyn Sockets>,
     tls: SharedTls,
     scheme: Scheme,
     secret: Option<MetadataValue<Ascii>>,
-    known: Mutex<BTreeMap<String, Known>>,
-    wall: Arc<dyn Wall>,
-    time: ClusterTime,
+    peers: Mutex<BTreeMap<String, PeerInfo>>,
+    clock: Arc<dyn NodeClock>,
+    cluster_time: ClusterTime,
 }
 
-impl Directory {
+impl PeerDirectory {
     /// `scheme` applies to peers that the configuration does not name.
     #[must_use]
     pub fn new(
-        own: &str,
-        peers: Vec<Peer>,
+        local_address: &str,
+        peers: Vec<PeerAddress>,
         (sockets, tls): (Arc<dyn Sockets>, SharedTls),
         scheme: Scheme,
         secret: &str,
-        wall: Arc<dyn Wall>,
+        clock: Arc<dyn NodeClock>,
     ) -> Self {
         let directory = Self {
-            own: own.to_string(),
+            local_address: local_address.to_string(),
             sockets,
             tls,
             scheme,
             secret: secret.parse().ok().filter(|_| !secret.is_empty()),
-            known: Mutex::default(),
-            wall,
-            time: ClusterTime::default(),
+            peers: Mutex::default(),
+            clock,
+            cluster_time: ClusterTime::default(),
         };
-        for peer in peers.into_iter().filter(|peer| peer.address != own) {
+        for peer in peers
+            .into_iter()
+            .filter(|peer| peer.address != local_address)
+        {
             directory.add_peer(peer);
         }
         directory
     }
 
-    fn add_peer(&self, peer: Peer) {
-        let known = Known {
+    fn add_peer(&self, peer: PeerAddress) {
+        let info = PeerInfo {
             peer: peer.clone(),
             replicator_addr: None,
-            calls: None,
-            raft_calls: None,
-            heard: None,
-            samples: Samples::default(),
-            blocked: None,
-            was_asked: false,
-            silent: None,
+            client: None,
+            raft_client: None,
+            last_heartbeat: None,
+            clock_samples: ClockSamples::default(),
+            block_reason: None,
+            was_contacted: false,
+            outage: None,
         };
-        self.known.lock().entry(peer.address).or_insert(known);
+        self.peers.lock().entry(peer.address).or_insert(info);
     }
 
     /// Adds an address that another node has reported.
     pub fn add(&self, address: &str) {
-        if address != self.own && !address.is_empty() {
-            self.add_peer(Peer {
+        if address != self.local_address && !address.is_empty() {
+            self.add_peer(PeerAddress {
                 address: address.to_string(),
                 scheme: self.scheme,
             });
@@ -121,15 +124,15 @@ impl Directory {
 
     /// Forgets a node that was removed.
     pub fn remove(&self, address: &str) {
-        self.known.lock().remove(address);
+        self.peers.lock().remove(address);
     }
 
     #[must_use]
-    pub fn peers(&self) -> Vec<Peer> {
-        self.known
+    pub fn peers(&self) -> Vec<PeerAddress> {
+        self.peers
             .lock()
             .values()
-            .map(|known| known.peer.clone())
+            .map(|info| info.peer.clone())
             .collect()
     }
 
@@ -146,52 +149,55 @@ impl Directory {
     }
 
     /// Sets the address of a peer's replicator.
-    pub fn set_replicator(&self, address: &str, replicator_addr: &str) {
-        if let Some(known) = self.known.lock().get_mut(address)
+    pub fn set_replicator_addr(&self, address: &str, replicator_addr: &str) {
+        if let Some(info) = self.peers.lock().get_mut(address)
             && !replicator_addr.is_empty()
         {
-            known.replicator_addr = Some(replicator_addr.to_string());
+            info.replicator_addr = Some(replicator_addr.to_string());
         }
     }
 
     /// The address of a peer's replicator, once known.
     #[must_use]
-    pub fn replicator(&self, address: &str) -> Option<String> {
-        self.known.lock().get(address)?.replicator_addr.clone()
+    pub fn replicator_addr(&self, address: &str) -> Option<String> {
+        self.peers.lock().get(address)?.replicator_addr.clone()
     }
 
     /// The client of a peer's replicator.
     #[must_use]
-    pub fn calls(&self, address: &str) -> Option<Calls> {
-        self.calls_of(address, |known| &mut known.calls)
+    pub fn client(&self, address: &str) -> Option<PeerRpcClient> {
+        self.cached_client(address, |info| &mut info.client)
     }
 
-    /// Like [`Directory::calls`], on a connection that only Raft uses.
+    /// Like [`PeerDirectory::client`], on a connection that only Raft uses.
     #[must_use]
-    pub fn raft_calls(&self, address: &str) -> Option<Calls> {
-        self.calls_of(address, |known| &mut known.raft_calls)
+    pub fn raft_client(&self, address: &str) -> Option<PeerRpcClient> {
+        self.cached_client(address, |info| &mut info.raft_client)
     }
 
-    fn calls_of(
+    fn cached_client(
         &self,
         address: &str,
-        slot: impl Fn(&mut Known) -> &mut Option<(String, Calls)>,
-    ) -> Option<Calls> {
-        let mut all = self.known.lock();
-        let known = all.get_mut(address)?;
-        let target = known
+        slot: impl Fn(&mut PeerInfo) -> &mut Option<(String, PeerRpcClient)>,
+    ) -> Option<PeerRpcClient> {
+        let mut peers = self.peers.lock();
+        let info = peers.get_mut(address)?;
+        let target = info
             .replicator_addr
             .clone()
-            .unwrap_or_else(|| format!("{}:{REPLICATOR_PORT}", host_of(address)));
-        let scheme = known.peer.scheme;
-        let slot = slot(known);
-        if slot.as_ref().is_none_or(|(held, _)| *held != target) {
+            .unwrap_or_else(|| format!("{}:{REPLICATOR_PORT}", host_part(address)));
+        let scheme = info.peer.scheme;
+        let slot = slot(info);
+        if slot
+            .as_ref()
+            .is_none_or(|(cached_target, _)| *cached_target != target)
+        {
             *slot = Some((target.clone(), self.open(target, scheme)));
         }
-        slot.as_ref().map(|(_, calls)| calls.clone())
+        slot.as_ref().map(|(_, client)| client.clone())
     }
 
-    fn open(&self, target: String, scheme: Scheme) -> Calls {
+    fn open(&self, target: String, scheme: Scheme) -> PeerRpcClient {
         let endpoint = Endpoint::from_static("http://peer")
             .connect_timeout(Duration::from_secs(2))
             .http2_keep_alive_interval(Duration::from_secs(2))
@@ -207,15 +213,15 @@ impl Directory {
             }
         }));
         PeerClient::new(channel)
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX)
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
     /// Creates a request to a peer, with the cluster secret and a timeout.
     #[must_use]
-    pub fn request<T>(&self, message: T, limit: Duration) -> Request<T> {
+    pub fn request<T>(&self, message: T, timeout: Duration) -> Request<T> {
         let mut request = Request::new(message);
-        request.set_timeout(limit);
+        request.set_timeout(timeout);
         if let Some(secret) = self.secret.clone() {
             request
                 .metadata_mut()
@@ -225,45 +231,50 @@ impl Directory {
     }
 
     /// Stores the introduction of a peer.
-    pub fn heard(&self, introduction: Introduction, exchange: Option<&Exchange>, wall_ms: u64) {
+    pub fn record_heartbeat(
+        &self,
+        introduction: Introduction,
+        exchange: Option<&ClockExchange>,
+        wall_ms: u64,
+    ) {
         let Some(sender) = introduction.sender.clone() else {
             return;
         };
-        let mut all = self.known.lock();
-        let Some(known) = all.get_mut(&sender.cluster_addr) else {
+        let mut peers = self.peers.lock();
+        let Some(info) = peers.get_mut(&sender.cluster_addr) else {
             return;
         };
         if !introduction.replicator_addr.is_empty() {
-            known.replicator_addr = Some(introduction.replicator_addr.clone());
+            info.replicator_addr = Some(introduction.replicator_addr.clone());
         }
         if let Some(exchange) = exchange {
-            known.samples.add(exchange);
+            info.clock_samples.add(exchange);
         }
-        known.heard = Some(Heard {
-            at: Instant::now(),
+        info.last_heartbeat = Some(Heartbeat {
+            received_at: Instant::now(),
             wall_ms,
             introduction,
         });
     }
 
     /// Blocks a peer for a reason, or unblocks it.
-    pub fn block(&self, address: &str, reason: Option<String>) {
-        if let Some(known) = self.known.lock().get_mut(address) {
+    pub fn set_block_reason(&self, address: &str, reason: Option<String>) {
+        if let Some(info) = self.peers.lock().get_mut(address) {
             if let Some(reason) = &reason
-                && known.blocked.as_ref() != Some(reason)
+                && info.block_reason.as_ref() != Some(reason)
             {
                 tracing::error!(peer = address, "peer is blocked: {reason}");
             }
-            known.blocked = reason;
+            info.block_reason = reason;
         }
     }
 
     /// Records whether a peer has responded.
-    pub fn asked(&self, address: &str, answer: Result<(), String>) {
-        if let Some(known) = self.known.lock().get_mut(address) {
-            known.was_asked = true;
-            let since = known.silent.take().map(|(since, _)| since);
-            known.silent = answer
+    pub fn record_contact(&self, address: &str, result: Result<(), String>) {
+        if let Some(info) = self.peers.lock().get_mut(address) {
+            info.was_contacted = true;
+            let since = info.outage.take().map(|(since, _)| since);
+            info.outage = result
                 .err()
                 .map(|reason| (since.unwrap_or_else(Instant::now), reason));
         }
@@ -271,85 +282,90 @@ impl Directory {
 
     /// The last error of a peer that has not responded to this node for `min_duration`.
     #[must_use]
-    pub fn silent_for(&self, address: &str, time: Duration) -> Option<String> {
-        let all = self.known.lock();
-        let (since, reason) = all.get(address)?.silent.as_ref()?;
-        (since.elapsed() > time).then(|| reason.clone())
+    pub fn outage_reason(&self, address: &str, min_duration: Duration) -> Option<String> {
+        let peers = self.peers.lock();
+        let (since, reason) = peers.get(address)?.outage.as_ref()?;
+        (since.elapsed() > min_duration).then(|| reason.clone())
     }
 
     /// Whether all peers were contacted since this process started.
     #[must_use]
-    pub fn has_asked_all(&self) -> bool {
-        self.known.lock().values().all(|known| known.was_asked)
+    pub fn has_contacted_all(&self) -> bool {
+        self.peers.lock().values().all(|info| info.was_contacted)
     }
 
     #[must_use]
-    pub fn blocked(&self, address: &str) -> Option<String> {
-        self.known.lock().get(address)?.blocked.clone()
+    pub fn block_reason(&self, address: &str) -> Option<String> {
+        self.peers.lock().get(address)?.block_reason.clone()
     }
 
     /// The last introduction of a peer.
     #[must_use]
-    pub fn last_heard(&self, address: &str) -> Option<Heard> {
-        self.known.lock().get(address)?.heard.clone()
+    pub fn last_heartbeat(&self, address: &str) -> Option<Heartbeat> {
+        self.peers.lock().get(address)?.last_heartbeat.clone()
     }
 
-    /// The introductions of all peers within `age`.
+    /// The introductions of all peers within `max_age`.
     #[must_use]
-    pub fn heard_within(&self, age: Duration) -> Vec<Heard> {
-        let all = self.known.lock();
-        let heard = all.values().filter_map(|known| known.heard.clone());
-        heard.filter(|heard| heard.at.elapsed() <= age).collect()
+    pub fn heartbeats_within(&self, max_age: Duration) -> Vec<Heartbeat> {
+        let peers = self.peers.lock();
+        let heartbeats = peers
+            .values()
+            .filter_map(|info| info.last_heartbeat.clone());
+        heartbeats
+            .filter(|heartbeat| heartbeat.received_at.elapsed() <= max_age)
+            .collect()
     }
 
     /// The offset of a peer's wall clock from this node's, in milliseconds.
     #[must_use]
     pub fn offset_ms(&self, address: &str) -> Option<i64> {
-        let ahead_ns = self.known.lock().get(address)?.samples.offset_ns()?;
-        Some(ahead_ns.saturating_sub(self.own_clock_ns()) / 1_000_000)
+        let offset_ns = self.peers.lock().get(address)?.clock_samples.offset_ns()?;
+        Some(offset_ns.saturating_sub(self.wall_clock_offset_ns()) / 1_000_000)
     }
 
     /// Whether this node's clock was compared with enough others to detect a wrong one, or with all that respond.
     #[must_use]
-    pub fn knows_time(&self) -> bool {
-        knows_time(&self.known.lock())
+    pub fn is_time_known(&self) -> bool {
+        is_time_known(&self.peers.lock())
     }
 
     /// The offset of this node's wall clock from its monotonic clock, in nanoseconds.
-    fn own_clock_ns(&self) -> i64 {
-        self.wall.ns().saturating_sub(self.wall.steady_ns())
+    fn wall_clock_offset_ns(&self) -> i64 {
+        self.clock
+            .now_ns()
+            .saturating_sub(self.clock.monotonic_ns())
     }
 
     /// Cluster time in nanoseconds since 1970.
     #[must_use]
     pub fn cluster_now_ns(&self) -> i64 {
-        let all = self.known.lock();
-        let is_fresh = |known: &&Known| {
-            known
-                .heard
+        let peers = self.peers.lock();
+        let is_fresh = |info: &&PeerInfo| {
+            info.last_heartbeat
                 .as_ref()
-                .is_some_and(|heard| heard.at.elapsed() <= CLOCK_AGE)
+                .is_some_and(|heartbeat| heartbeat.received_at.elapsed() <= MAX_CLOCK_SAMPLE_AGE)
         };
-        let fresh = all.values().filter(is_fresh);
-        let peers = fresh.filter_map(|known| known.samples.offset_ns());
-        let clocks = peers.chain([self.own_clock_ns()]).collect();
-        self.time
-            .now_ns(clocks, self.wall.steady_ns(), knows_time(&all))
+        let fresh = peers.values().filter(is_fresh);
+        let peer_offsets = fresh.filter_map(|info| info.clock_samples.offset_ns());
+        let offsets = peer_offsets.chain([self.wall_clock_offset_ns()]).collect();
+        self.cluster_time
+            .now_ns(offsets, self.clock.monotonic_ns(), is_time_known(&peers))
     }
 
     /// The offset of cluster time from this node's wall clock, in milliseconds.
     #[must_use]
     pub fn cluster_offset_ms(&self) -> i64 {
-        self.cluster_now_ns().saturating_sub(self.wall.ns()) / 1_000_000
+        self.cluster_now_ns().saturating_sub(self.clock.now_ns()) / 1_000_000
     }
 }
 
-fn knows_time(all: &BTreeMap<String, Known>) -> bool {
-    let compared = all
+fn is_time_known(peers: &BTreeMap<String, PeerInfo>) -> bool {
+    let sampled = peers
         .values()
-        .filter(|known| known.samples.offset_ns().is_some());
-    compared.count() >= 2 || all.values().all(|known| known.was_asked)
+        .filter(|info| info.clock_samples.offset_ns().is_some());
+    sampled.count() >= 2 || peers.values().all(|info| info.was_contacted)
 }
 
 /// Shared by all clients of peers.
-pub type SharedDirectory = Arc<Directory>;
+pub type SharedDirectory = Arc<PeerDirectory>;

@@ -3,31 +3,31 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use certificates::{ClientFiles, Content, Renewed, ServerFiles, TlsError};
+use certificates::{ClientTlsFiles, PemContents, Reloadable, ServerTlsFiles, TlsError};
 use rustls::{ClientConfig, ServerConfig};
 
 use crate::config::Config;
 
 /// The current TLS configuration of both directions.
 #[derive(Clone)]
-pub struct Tls {
+pub struct PeerTls {
     /// For HTTP/1.1. `http2` is for gRPC.
     pub http1: Arc<ClientConfig>,
     pub http2: Arc<ClientConfig>,
     /// `None` when this node serves without TLS.
     pub server: Option<Arc<ServerConfig>>,
     /// The expiry of this node's certificate, in seconds since 1970; 0 without one.
-    pub expires: i64,
-    files: Files,
+    pub expires_at: i64,
+    files: TlsFiles,
 }
 
 /// Reloaded when a file changes.
-pub type SharedTls = Arc<Renewed<Tls>>;
+pub type SharedTls = Arc<Reloadable<PeerTls>>;
 
 #[derive(Clone)]
-struct Files {
-    own: Option<ServerFiles>,
-    others: ClientFiles,
+struct TlsFiles {
+    server: Option<ServerTlsFiles>,
+    client: ClientTlsFiles,
 }
 
 /// Loads the files that the configuration names.
@@ -37,46 +37,50 @@ struct Files {
 pub fn load(config: &Config) -> Result<SharedTls, TlsError> {
     let path = |text: &str| (!text.is_empty()).then(|| PathBuf::from(text));
     let server = &config.server;
-    let files = Files {
-        own: server.tls_enabled.then(|| ServerFiles {
+    let files = TlsFiles {
+        server: server.tls_enabled.then(|| ServerTlsFiles {
             certificates: server.tls_cert_path.clone().into(),
             key: server.tls_key_path.clone().into(),
             client_authorities: path(&server.tls_client_ca_path),
         }),
-        others: ClientFiles {
+        client: ClientTlsFiles {
             authorities: path(&config.cluster.tls_ca_path),
         },
     };
-    let own = files.own.iter().flat_map(ServerFiles::paths);
-    let all = own.chain(files.others.paths()).collect();
-    let renewed = Renewed::load(all, move |content| files.clone().tls(content))?;
-    Ok(Arc::new(renewed))
+    let server_paths = files.server.iter().flat_map(ServerTlsFiles::paths);
+    let paths = server_paths.chain(files.client.paths()).collect();
+    let reloadable = Reloadable::load(paths, move |content| files.clone().build_tls(content))?;
+    Ok(Arc::new(reloadable))
 }
 
-impl Files {
-    fn tls(self, content: &Content) -> Result<Tls, TlsError> {
-        let own = self.own.as_ref();
-        let shown = own.map(|files| files.own(content)).transpose()?;
-        let client = self.others.config(content, shown)?;
-        let with = |protocol: &[u8]| {
+impl TlsFiles {
+    fn build_tls(self, content: &PemContents) -> Result<PeerTls, TlsError> {
+        let server_files = self.server.as_ref();
+        let client_identity = server_files
+            .map(|files| files.client_identity(content))
+            .transpose()?;
+        let client = self.client.config(content, client_identity)?;
+        let with_alpn = |protocol: &[u8]| {
             let mut client = client.clone();
             client.alpn_protocols = vec![protocol.to_vec()];
             Arc::new(client)
         };
-        Ok(Tls {
-            http1: with(b"http/1.1"),
-            http2: with(b"h2"),
-            server: own.map(|files| files.config(content)).transpose()?,
-            expires: own.map_or(0, |files| files.expires(content)),
+        Ok(PeerTls {
+            http1: with_alpn(b"http/1.1"),
+            http2: with_alpn(b"h2"),
+            server: server_files
+                .map(|files| files.config(content))
+                .transpose()?,
+            expires_at: server_files.map_or(0, |files| files.earliest_expiry(content)),
             files: self,
         })
     }
 }
 
-impl Tls {
+impl PeerTls {
     /// A warning if this node's certificate has expired.
     #[must_use]
-    pub fn ended(&self) -> Option<String> {
-        self.files.own.as_ref()?.ended(self.expires)
+    pub fn expiry_warning(&self) -> Option<String> {
+        self.files.server.as_ref()?.expired_message(self.expires_at)
     }
 }

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 
 /// A key and its value.
-pub type Record = (Vec<u8>, Vec<u8>);
+pub type KeyValue = (Vec<u8>, Vec<u8>);
 
 /// Writes that are applied atomically.
 #[derive(Debug, Default)]
-pub struct Batch {
-    pub puts: Vec<Record>,
+pub struct DiskBatch {
+    pub puts: Vec<KeyValue>,
     /// The range of keys to delete. Its end is excluded.
-    pub delete: Option<Record>,
+    pub delete_range: Option<KeyValue>,
 }
 
 /// An ordered map on disk.
@@ -21,7 +21,7 @@ pub trait RaftDisk: Send + Sync + 'static {
     ///
     /// # Errors
     /// When the changes may not be on disk.
-    fn write(&self, batch: Batch) -> Result<(), String>;
+    fn write(&self, batch: DiskBatch) -> Result<(), String>;
 
     /// # Errors
     /// When the disk cannot be read.
@@ -31,13 +31,13 @@ pub trait RaftDisk: Send + Sync + 'static {
     ///
     /// # Errors
     /// When the disk cannot be read.
-    fn scan(&self, from: &[u8], to: &[u8]) -> Result<Vec<Record>, String>;
+    fn scan(&self, from: &[u8], to: &[u8]) -> Result<Vec<KeyValue>, String>;
 
     /// The last record in a range of keys, whose end is excluded.
     ///
     /// # Errors
     /// When the disk cannot be read.
-    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<Record>, String>;
+    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<KeyValue>, String>;
 }
 
 /// A map in memory, for tests and simulations.
@@ -45,9 +45,9 @@ pub trait RaftDisk: Send + Sync + 'static {
 pub struct MemoryDisk(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
 
 impl RaftDisk for MemoryDisk {
-    fn write(&self, batch: Batch) -> Result<(), String> {
+    fn write(&self, batch: DiskBatch) -> Result<(), String> {
         let mut map = self.0.lock();
-        if let Some((from, to)) = batch.delete {
+        if let Some((from, to)) = batch.delete_range {
             map.retain(|key, _| *key < from || *key >= to);
         }
         map.extend(batch.puts);
@@ -58,15 +58,15 @@ impl RaftDisk for MemoryDisk {
         Ok(self.0.lock().get(key).cloned())
     }
 
-    fn scan(&self, from: &[u8], to: &[u8]) -> Result<Vec<Record>, String> {
+    fn scan(&self, from: &[u8], to: &[u8]) -> Result<Vec<KeyValue>, String> {
         let map = self.0.lock();
-        let within = map.range(from.to_vec()..to.to_vec());
-        Ok(within
+        let records = map.range(from.to_vec()..to.to_vec());
+        Ok(records
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect())
     }
 
-    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<Record>, String> {
+    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<KeyValue>, String> {
         let map = self.0.lock();
         let last = map.range(from.to_vec()..to.to_vec()).next_back();
         Ok(last.map(|(key, value)| (key.clone(), value.clone())))
@@ -82,8 +82,8 @@ mod rocks {
 
     use rocksdb::{DB, Direction, IteratorMode, ReadOptions, WriteBatch};
 
-    use super::{Batch, RaftDisk, Record};
-    use crate::raft::identity::Identity;
+    use super::{DiskBatch, KeyValue, RaftDisk};
+    use crate::raft::identity::RaftIdentity;
 
     /// A RocksDB database that syncs every write.
     pub struct RocksDisk(DB);
@@ -95,22 +95,22 @@ mod rocks {
         /// # Errors
         /// When the directory cannot be used, or is in use.
         pub fn open(directory: &Path) -> Result<Self, String> {
-            let give_up = || Identity::discard(directory);
-            crate::rocks::open(&directory.join("log"), 4 << 20, give_up).map(Self)
+            let discard_identity = || RaftIdentity::discard(directory);
+            crate::rocks::open(&directory.join("log"), 4 << 20, discard_identity).map(Self)
         }
     }
 
     impl RaftDisk for RocksDisk {
-        fn write(&self, batch: Batch) -> Result<(), String> {
+        fn write(&self, batch: DiskBatch) -> Result<(), String> {
             let mut writes = WriteBatch::default();
-            if let Some((from, to)) = batch.delete {
+            if let Some((from, to)) = batch.delete_range {
                 writes.delete_range(from, to);
             }
             for (key, value) in batch.puts {
                 writes.put(key, value);
             }
             self.0
-                .write_opt(writes, &crate::rocks::synced())
+                .write_opt(writes, &crate::rocks::sync_write_options())
                 .map_err(|error| error.to_string())
         }
 
@@ -118,7 +118,7 @@ mod rocks {
             self.0.get(key).map_err(|error| error.to_string())
         }
 
-        fn scan(&self, from: &[u8], to: &[u8]) -> Result<Vec<Record>, String> {
+        fn scan(&self, from: &[u8], to: &[u8]) -> Result<Vec<KeyValue>, String> {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(to);
             let mode = IteratorMode::From(from, Direction::Forward);
@@ -131,7 +131,7 @@ mod rocks {
             Ok(records)
         }
 
-        fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<Record>, String> {
+        fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<KeyValue>, String> {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(to);
             options.set_iterate_lower_bound(from);

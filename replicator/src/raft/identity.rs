@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 
 /// A Raft identity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Identity {
+pub struct RaftIdentity {
     raft_id: String,
     /// The seed set of the cluster that the identity was created to found; empty if it was created to join one.
     pub seeds: String,
 }
 
-impl Identity {
+impl RaftIdentity {
     #[must_use]
     pub fn new(raft_id: u64, seeds: &str) -> Self {
         Self {
@@ -38,7 +38,7 @@ impl Identity {
     /// When the file cannot be read. Such an identity must not be replaced by accident.
     pub fn load(directory: &Path) -> Result<Option<Self>, String> {
         let path = Self::path(directory);
-        let failed = |error: String| {
+        let describe_error = |error: String| {
             format!(
                 "{}: {error}; remove the directory to join the cluster as a new member",
                 path.display()
@@ -47,12 +47,12 @@ impl Identity {
         let bytes = match std::fs::read(&path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(failed(error.to_string())),
+            Err(error) => return Err(describe_error(error.to_string())),
         };
         let identity: Self =
-            serde_json::from_slice(&bytes).map_err(|error| failed(error.to_string()))?;
+            serde_json::from_slice(&bytes).map_err(|error| describe_error(error.to_string()))?;
         match identity.raft_id() {
-            0 => Err(failed("the file contains no Raft id".to_string())),
+            0 => Err(describe_error("the file contains no Raft id".to_string())),
             _ => Ok(Some(identity)),
         }
     }
@@ -64,11 +64,11 @@ impl Identity {
     pub fn save(&self, directory: &Path) -> std::io::Result<()> {
         std::fs::create_dir_all(directory)?;
         let path = Self::path(directory);
-        let beside = path.with_extension("new");
-        let mut file = std::fs::File::create(&beside)?;
+        let temp_path = path.with_extension("new");
+        let mut file = std::fs::File::create(&temp_path)?;
         file.write_all(&serde_json::to_vec(self)?)?;
         file.sync_all()?;
-        std::fs::rename(&beside, &path)?;
+        std::fs::rename(&temp_path, &path)?;
         std::fs::File::open(directory)?.sync_all()
     }
 
@@ -89,17 +89,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_is_kept_and_damage_is_no_new_one() {
+    fn identity_round_trips_and_corrupt_file_is_error() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("raft");
-        assert_eq!(Identity::load(&path), Ok(None));
-        let identity = Identity::new(0xabc, "a:1,b:1");
+        assert_eq!(RaftIdentity::load(&path), Ok(None));
+        let identity = RaftIdentity::new(0xabc, "a:1,b:1");
         identity.save(&path).unwrap();
-        assert_eq!(Identity::load(&path), Ok(Some(identity)));
+        assert_eq!(RaftIdentity::load(&path), Ok(Some(identity)));
         std::fs::write(path.join("identity"), "{}").unwrap();
-        assert!(Identity::load(&path).is_err());
-        Identity::discard(&path).unwrap();
-        assert_eq!(Identity::load(&path), Ok(None));
-        Identity::discard(&path).unwrap();
+        assert!(RaftIdentity::load(&path).is_err());
+        RaftIdentity::discard(&path).unwrap();
+        assert_eq!(RaftIdentity::load(&path), Ok(None));
+        RaftIdentity::discard(&path).unwrap();
     }
 }

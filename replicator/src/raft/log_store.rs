@@ -16,13 +16,13 @@ use openraft::{
 };
 use tokio::sync::watch;
 
-use super::disk::{Batch, RaftDisk};
+use super::disk::{DiskBatch, RaftDisk};
 use super::types::{Entry, TypeConfig, decode, encode};
 
-const VOTE: &[u8] = b"vote";
-const PURGED: &[u8] = b"purged";
+const VOTE_KEY: &[u8] = b"vote";
+const PURGED_KEY: &[u8] = b"purged";
 /// Maximum number of entries per read.
-const READ_MAX: u64 = 256;
+const MAX_READ_ENTRIES: u64 = 256;
 
 /// The Raft log on a disk.
 #[derive(Clone)]
@@ -34,14 +34,14 @@ pub struct LogStore {
 
 type Result<T> = std::result::Result<T, StorageError<u64>>;
 
-fn key(index: u64) -> Vec<u8> {
+fn entry_key(index: u64) -> Vec<u8> {
     let mut key = b"log:".to_vec();
     key.extend_from_slice(&index.to_be_bytes());
     key
 }
 
-fn all_logs() -> (Vec<u8>, Vec<u8>) {
-    (key(0), b"log;".to_vec())
+fn entry_key_range() -> (Vec<u8>, Vec<u8>) {
+    (entry_key(0), b"log;".to_vec())
 }
 
 fn read_error(message: impl std::fmt::Display) -> StorageError<u64> {
@@ -70,10 +70,10 @@ impl LogStore {
     /// # Errors
     /// When the disk cannot be written.
     pub fn clear(&self) -> std::result::Result<(), String> {
-        let delete = Some((Vec::new(), vec![0xff; 16]));
-        self.disk.write(Batch {
+        let delete_range = Some((Vec::new(), vec![0xff; 16]));
+        self.disk.write(DiskBatch {
             puts: Vec::new(),
-            delete,
+            delete_range,
         })
     }
 
@@ -81,24 +81,24 @@ impl LogStore {
     ///
     /// # Errors
     /// When the disk cannot be written.
-    pub fn begin_behind(
+    pub fn reset_after(
         &self,
         applied: LogId<u64>,
         vote: &Vote<u64>,
         entries: &[Entry],
     ) -> std::result::Result<(), String> {
-        let text = |error: proto::ClusterError| error.to_string();
+        let to_message = |error: proto::ClusterError| error.to_string();
         let mut puts = vec![
-            (VOTE.to_vec(), encode(vote).map_err(text)?),
-            (PURGED.to_vec(), encode(&applied).map_err(text)?),
+            (VOTE_KEY.to_vec(), encode(vote).map_err(to_message)?),
+            (PURGED_KEY.to_vec(), encode(&applied).map_err(to_message)?),
         ];
         for entry in entries {
-            let value = encode(entry).map_err(text)?;
-            puts.push((key(entry.get_log_id().index), value));
+            let value = encode(entry).map_err(to_message)?;
+            puts.push((entry_key(entry.get_log_id().index), value));
         }
-        self.disk.write(Batch {
+        self.disk.write(DiskBatch {
             puts,
-            delete: Some((Vec::new(), vec![0xff; 16])),
+            delete_range: Some((Vec::new(), vec![0xff; 16])),
         })
     }
 
@@ -107,7 +107,7 @@ impl LogStore {
     /// # Errors
     /// When the disk cannot be read.
     pub fn vote(&self) -> std::result::Result<Option<Vote<u64>>, String> {
-        let bytes = self.disk.get(VOTE)?;
+        let bytes = self.disk.get(VOTE_KEY)?;
         let vote = bytes.map(|bytes| decode(&bytes)).transpose();
         vote.map_err(|error| error.to_string())
     }
@@ -116,10 +116,12 @@ impl LogStore {
     ///
     /// # Errors
     /// When the disk cannot be read.
-    pub fn has_begun(&self) -> std::result::Result<bool, String> {
-        let (from, to) = all_logs();
-        let has_log = self.disk.last(&from, &to)?.is_some();
-        Ok(has_log || self.disk.get(VOTE)?.is_some() || self.disk.get(PURGED)?.is_some())
+    pub fn is_initialized(&self) -> std::result::Result<bool, String> {
+        let (from, to) = entry_key_range();
+        let has_entries = self.disk.last(&from, &to)?.is_some();
+        Ok(has_entries
+            || self.disk.get(VOTE_KEY)?.is_some()
+            || self.disk.get(PURGED_KEY)?.is_some())
     }
 
     /// The index up to which entries were purged, counted from 1.
@@ -127,21 +129,21 @@ impl LogStore {
     /// # Errors
     /// When the disk cannot be read.
     pub fn purged_index(&self) -> std::result::Result<u64, String> {
-        let Some(bytes) = self.disk.get(PURGED)? else {
+        let Some(bytes) = self.disk.get(PURGED_KEY)? else {
             return Ok(0);
         };
         let purged: LogId<u64> = decode(&bytes).map_err(|error| error.to_string())?;
         Ok(purged.index + 1)
     }
 
-    async fn write(&self, batch: Batch) -> Result<()> {
+    async fn write(&self, batch: DiskBatch) -> Result<()> {
         let disk = self.disk.clone();
         let poison = |message: String| {
             self.is_poisoned.store(true, Ordering::Release);
-            let told = format!("cannot sync the Raft log to disk: {message}");
-            tracing::error!("{told}");
-            self.fatal.send_replace(Some(told.clone()));
-            let source = std::io::Error::other(told);
+            let reason = format!("cannot sync the Raft log to disk: {message}");
+            tracing::error!("{reason}");
+            self.fatal.send_replace(Some(reason.clone()));
+            let source = std::io::Error::other(reason);
             StorageIOError::new(
                 ErrorSubject::Store,
                 ErrorVerb::Write,
@@ -173,30 +175,30 @@ impl RaftLogReader<TypeConfig> for LogStore {
         range: RB,
     ) -> Result<Vec<Entry>> {
         let from = match range.start_bound() {
-            Bound::Included(index) => key(*index),
-            Bound::Excluded(index) => key(index.saturating_add(1)),
-            Bound::Unbounded => key(0),
+            Bound::Included(index) => entry_key(*index),
+            Bound::Excluded(index) => entry_key(index.saturating_add(1)),
+            Bound::Unbounded => entry_key(0),
         };
         let to = match range.end_bound() {
             Bound::Included(index) => match index.checked_add(1) {
-                Some(end) => key(end),
-                None => all_logs().1,
+                Some(end) => entry_key(end),
+                None => entry_key_range().1,
             },
-            Bound::Excluded(index) => key(*index),
-            Bound::Unbounded => all_logs().1,
+            Bound::Excluded(index) => entry_key(*index),
+            Bound::Unbounded => entry_key_range().1,
         };
         if from >= to {
             return Ok(Vec::new());
         }
-        let found = self.disk.scan(&from, &to).map_err(read_error)?;
-        let entries = found
+        let records = self.disk.scan(&from, &to).map_err(read_error)?;
+        let entries = records
             .iter()
             .map(|(_, value)| decode(value).map_err(read_error));
         entries.collect()
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>> {
-        let end = end.min(start.saturating_add(READ_MAX));
+        let end = end.min(start.saturating_add(MAX_READ_ENTRIES));
         self.try_get_log_entries(start..end).await
     }
 }
@@ -205,8 +207,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>> {
-        let purged: Option<LogId<u64>> = self.read_value(PURGED)?;
-        let (from, to) = all_logs();
+        let purged: Option<LogId<u64>> = self.read_value(PURGED_KEY)?;
+        let (from, to) = entry_key_range();
         let last = self.disk.last(&from, &to).map_err(read_error)?;
         let last = match last {
             Some((_, value)) => {
@@ -227,15 +229,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote<u64>) -> Result<()> {
         let value = encode(vote).map_err(read_error)?;
-        self.write(Batch {
-            puts: vec![(VOTE.to_vec(), value)],
-            delete: None,
+        self.write(DiskBatch {
+            puts: vec![(VOTE_KEY.to_vec(), value)],
+            delete_range: None,
         })
         .await
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote<u64>>> {
-        self.read_value(VOTE)
+        self.read_value(VOTE_KEY)
     }
 
     async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<()>
@@ -245,27 +247,31 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let put = |entry: Entry| {
             let value = encode(&entry).map_err(read_error)?;
-            Ok((key(entry.get_log_id().index), value))
+            Ok((entry_key(entry.get_log_id().index), value))
         };
         let puts = entries.into_iter().map(put).collect::<Result<Vec<_>>>()?;
-        self.write(Batch { puts, delete: None }).await?;
+        self.write(DiskBatch {
+            puts,
+            delete_range: None,
+        })
+        .await?;
         callback.log_io_completed(Ok(()));
         Ok(())
     }
 
     async fn truncate(&mut self, log_id: LogId<u64>) -> Result<()> {
-        self.write(Batch {
+        self.write(DiskBatch {
             puts: Vec::new(),
-            delete: Some((key(log_id.index), all_logs().1)),
+            delete_range: Some((entry_key(log_id.index), entry_key_range().1)),
         })
         .await
     }
 
     async fn purge(&mut self, log_id: LogId<u64>) -> Result<()> {
         let value = encode(&log_id).map_err(read_error)?;
-        self.write(Batch {
-            puts: vec![(PURGED.to_vec(), value)],
-            delete: Some((key(0), key(log_id.index.saturating_add(1)))),
+        self.write(DiskBatch {
+            puts: vec![(PURGED_KEY.to_vec(), value)],
+            delete_range: Some((entry_key(0), entry_key(log_id.index.saturating_add(1)))),
         })
         .await
     }

@@ -9,17 +9,17 @@ use crate::random::{Random, SystemRandom};
 
 /// The library waits one heartbeat interval for a response to entries, which is too short between continents. Its
 /// timeouts are multiplied by this factor.
-pub const PATIENCE: u32 = 8;
+pub const TIMEOUT_FACTOR: u32 = 8;
 
 /// See [`TokioRuntime`].
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Runtime;
+pub struct RaftRuntime;
 
 /// Random numbers from [`SystemRandom`].
 #[derive(Debug, Default)]
-pub struct Chance(SystemRandom);
+pub struct RaftRng(SystemRandom);
 
-impl RngCore for Chance {
+impl RngCore for RaftRng {
     fn next_u32(&mut self) -> u32 {
         (self.next_u64() >> 32) as u32
     }
@@ -40,14 +40,14 @@ impl RngCore for Chance {
 
 type Tokio = TokioRuntime;
 
-impl AsyncRuntime for Runtime {
+impl AsyncRuntime for RaftRuntime {
     type JoinError = <Tokio as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <Tokio as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <Tokio as AsyncRuntime>::Sleep;
     type Instant = <Tokio as AsyncRuntime>::Instant;
     type TimeoutError = <Tokio as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = <Tokio as AsyncRuntime>::Timeout<R, T>;
-    type ThreadLocalRng = Chance;
+    type ThreadLocalRng = RaftRng;
     type OneshotSender<T: OptionalSend> = <Tokio as AsyncRuntime>::OneshotSender<T>;
     type OneshotReceiverError = <Tokio as AsyncRuntime>::OneshotReceiverError;
     type OneshotReceiver<T: OptionalSend> = <Tokio as AsyncRuntime>::OneshotReceiver<T>;
@@ -72,7 +72,7 @@ impl AsyncRuntime for Runtime {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        Tokio::timeout(duration * PATIENCE, future)
+        Tokio::timeout(duration * TIMEOUT_FACTOR, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
@@ -87,7 +87,7 @@ impl AsyncRuntime for Runtime {
     }
 
     fn thread_rng() -> Self::ThreadLocalRng {
-        Chance::default()
+        RaftRng::default()
     }
 
     fn oneshot<T: OptionalSend>() -> (Self::OneshotSender<T>, Self::OneshotReceiver<T>) {

@@ -13,26 +13,27 @@ use openraft::{
     StorageIOError, StoredMembership,
 };
 use prost::Message;
-use proto::limits::APPLY_ENTRIES_MAX;
+use proto::limits::MAX_APPLY_ENTRIES;
 use proto::v1::log_entry::Payload;
 use proto::v1::{ApplyRequest, Blank, Change, LogEntry, Membership, SnapshotHeader};
 use proto::{ClusterError, ErrorCode};
 use tokio::sync::watch;
 
 use super::types::{
-    Entry, Outcome, RaftNode, Stored, TypeConfig, decode, log_id_of, membership_of, position_of,
+    Entry, ProposalOutcome, RaftMembership, RaftNode, TypeConfig, decode, encode_membership,
+    to_log_id, to_position,
 };
-use crate::database::Database;
+use crate::database::LocalDatabase;
 
-const RETRY_MIN: Duration = Duration::from_millis(20);
-const RETRY_MAX: Duration = Duration::from_secs(1);
+const MIN_BACKOFF: Duration = Duration::from_millis(20);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// Largest request to apply entries, in bytes.
-const APPLY_BYTES: usize = 16 << 20;
+const MAX_APPLY_BYTES: usize = 16 << 20;
 
 /// The database as Raft sees it.
 #[derive(Clone)]
 pub struct StateMachine {
-    database: Database,
+    database: LocalDatabase,
     /// The applied index, counted from 1.
     applied: watch::Sender<u64>,
 }
@@ -41,108 +42,111 @@ type Result<T> = std::result::Result<T, StorageError<u64>>;
 
 impl StateMachine {
     #[must_use]
-    pub fn new(database: Database, applied: watch::Sender<u64>) -> Self {
+    pub fn new(database: LocalDatabase, applied: watch::Sender<u64>) -> Self {
         Self { database, applied }
     }
 }
 
 /// Retries a call until it succeeds.
-async fn persist<T, F>(what: &str, mut call: impl FnMut() -> F) -> T
+async fn retry_forever<T, F>(operation: &str, mut call: impl FnMut() -> F) -> T
 where
     F: Future<Output = std::result::Result<T, ClusterError>>,
 {
-    let mut wait = RETRY_MIN;
-    let mut told = false;
+    let mut backoff = MIN_BACKOFF;
+    let mut has_warned = false;
     loop {
         match call().await {
             Ok(value) => return value,
             Err(error) => {
                 // Logged only once, because the database monitor reports an unresponsive database.
-                if !std::mem::replace(&mut told, true) {
-                    tracing::warn!(%error, "schema changes are waiting for the database: {what}");
+                if !std::mem::replace(&mut has_warned, true) {
+                    tracing::warn!(%error, "schema changes are waiting for the database: {operation}");
                 }
             }
         }
-        tokio::time::sleep(wait).await;
-        wait = (wait * 2).min(RETRY_MAX);
+        tokio::time::sleep(backoff).await;
+        backoff = (backoff * 2).min(MAX_BACKOFF);
     }
 }
 
-fn damaged(error: &ClusterError) -> StorageError<u64> {
+fn corruption_error(error: &ClusterError) -> StorageError<u64> {
     StorageIOError::read_state_machine(openraft::AnyError::new(error)).into()
 }
 
 /// The membership that the database has stored.
-fn stored_of(membership: Option<&Membership>) -> std::result::Result<Stored, ClusterError> {
+fn decode_membership(
+    membership: Option<&Membership>,
+) -> std::result::Result<RaftMembership, ClusterError> {
     match membership {
         Some(membership) if !membership.raft.is_empty() => decode(&membership.raft),
         _ => Ok(StoredMembership::default()),
     }
 }
 
-fn entry_of(entry: Entry) -> std::result::Result<LogEntry, ClusterError> {
+fn to_log_entry(entry: Entry) -> std::result::Result<LogEntry, ClusterError> {
     let log_id = *entry.get_log_id();
-    let mut made = LogEntry {
-        at: Some(position_of(&log_id)),
+    let mut log_entry = LogEntry {
+        at: Some(to_position(&log_id)),
         ..LogEntry::default()
     };
-    made.payload = Some(match entry.payload {
+    log_entry.payload = Some(match entry.payload {
         EntryPayload::Blank => Payload::Blank(Blank {}),
         EntryPayload::Membership(membership) => {
             let stored = StoredMembership::new(Some(log_id), membership);
-            Payload::Membership(membership_of(&stored)?)
+            Payload::Membership(encode_membership(&stored)?)
         }
         EntryPayload::Normal(proposal) => {
-            made.version = proposal.version;
-            made.request_id = proposal.request_id.into();
+            log_entry.version = proposal.version;
+            log_entry.request_id = proposal.request_id.into();
             let change = Change::decode(proposal.change.as_slice())
                 .map_err(|error| ClusterError::new(ErrorCode::Malformed, error.to_string()))?;
             Payload::Change(change)
         }
     });
-    Ok(made)
+    Ok(log_entry)
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = Self;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId<u64>>, Stored)> {
-        let state = persist("reading its state", || self.database.state()).await;
-        let membership = stored_of(state.membership.as_ref()).map_err(|error| damaged(&error))?;
+    async fn applied_state(&mut self) -> Result<(Option<LogId<u64>>, RaftMembership)> {
+        let state = retry_forever("reading its state", || self.database.state()).await;
+        let membership = decode_membership(state.membership.as_ref())
+            .map_err(|error| corruption_error(&error))?;
         let applied = state.applied.as_ref();
         self.applied
             .send_replace(applied.map_or(0, |applied| applied.index));
-        Ok((applied.and_then(log_id_of), membership))
+        Ok((applied.and_then(to_log_id), membership))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Outcome>>
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<ProposalOutcome>>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let made = entries.into_iter().map(entry_of);
-        let made = made
+        let log_entries = entries.into_iter().map(to_log_entry);
+        let log_entries = log_entries
             .collect::<std::result::Result<Vec<_>, _>>()
-            .map_err(|error| damaged(&error))?;
-        let mut outcomes = Vec::with_capacity(made.len());
-        let mut rest = made.as_slice();
+            .map_err(|error| corruption_error(&error))?;
+        let mut outcomes = Vec::with_capacity(log_entries.len());
+        let mut rest = log_entries.as_slice();
         while !rest.is_empty() {
             let mut bytes = 0;
             let fits = |entry: &&LogEntry| {
                 bytes += entry.encoded_len();
-                bytes <= APPLY_BYTES
+                bytes <= MAX_APPLY_BYTES
             };
             let count = rest
                 .iter()
-                .take(APPLY_ENTRIES_MAX)
+                .take(MAX_APPLY_ENTRIES)
                 .take_while(fits)
                 .count()
                 .max(1);
-            let (now, later) = rest.split_at(count);
+            let (batch, remaining) = rest.split_at(count);
             let request = ApplyRequest {
-                entries: now.to_vec(),
+                entries: batch.to_vec(),
             };
-            let results = persist("applying a change", || async {
+            let results = retry_forever("applying a change", || async {
                 let results = self.database.apply(request.clone()).await?;
                 match results.len() == count {
                     true => Ok(results),
@@ -153,11 +157,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 }
             })
             .await;
-            outcomes.extend(results.into_iter().map(Outcome::from));
-            if let Some(at) = now.last().and_then(|entry| entry.at.as_ref()) {
-                self.applied.send_replace(at.index);
+            outcomes.extend(results.into_iter().map(ProposalOutcome::from));
+            if let Some(position) = batch.last().and_then(|entry| entry.at.as_ref()) {
+                self.applied.send_replace(position.index);
             }
-            rest = later;
+            rest = remaining;
         }
         Ok(outcomes)
     }
@@ -176,8 +180,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<()> {
         let bytes = snapshot.into_inner();
-        let (header, data) = split(&bytes).map_err(|error| damaged(&error))?;
-        persist("installing a snapshot", || {
+        let (header, data) = split_snapshot(&bytes).map_err(|error| corruption_error(&error))?;
+        retry_forever("installing a snapshot", || {
             self.database.install_snapshot(header.clone(), data)
         })
         .await;
@@ -194,10 +198,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
 impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>> {
-        let (header, data) = persist("reading a snapshot", || self.database.snapshot()).await;
-        let last_log_id = header.applied.as_ref().and_then(log_id_of);
-        let last_membership =
-            stored_of(header.membership.as_ref()).map_err(|error| damaged(&error))?;
+        let (header, data) = retry_forever("reading a snapshot", || self.database.snapshot()).await;
+        let last_log_id = header.applied.as_ref().and_then(to_log_id);
+        let last_membership = decode_membership(header.membership.as_ref())
+            .map_err(|error| corruption_error(&error))?;
         let snapshot_id = match &last_log_id {
             Some(log_id) => format!("{}-{}-{}", log_id.leader_id.term, log_id.index, data.len()),
             None => "empty".to_string(),
@@ -216,7 +220,7 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
 }
 
 /// Splits a received snapshot into header and data.
-fn split(bytes: &[u8]) -> std::result::Result<(SnapshotHeader, &[u8]), ClusterError> {
+fn split_snapshot(bytes: &[u8]) -> std::result::Result<(SnapshotHeader, &[u8]), ClusterError> {
     let mut rest = bytes;
     let header = SnapshotHeader::decode_length_delimited(&mut rest).map_err(|error| {
         ClusterError::new(ErrorCode::Malformed, format!("invalid snapshot: {error}"))

@@ -27,14 +27,14 @@ pub struct Proposal {
 
 /// The result of applying a proposal.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outcome {
+pub struct ProposalOutcome {
     pub index: u64,
     pub version: u64,
     pub code: String,
     pub message: String,
 }
 
-impl From<ApplyResult> for Outcome {
+impl From<ApplyResult> for ProposalOutcome {
     fn from(result: ApplyResult) -> Self {
         Self {
             index: result.index,
@@ -45,8 +45,8 @@ impl From<ApplyResult> for Outcome {
     }
 }
 
-impl From<Outcome> for ApplyResult {
-    fn from(outcome: Outcome) -> Self {
+impl From<ProposalOutcome> for ApplyResult {
+    fn from(outcome: ProposalOutcome) -> Self {
         Self {
             index: outcome.index,
             version: outcome.version,
@@ -60,21 +60,21 @@ openraft::declare_raft_types!(
     /// The Raft group that orders schema changes.
     pub TypeConfig:
         D = Proposal,
-        R = Outcome,
+        R = ProposalOutcome,
         NodeId = u64,
         Node = RaftNode,
         Entry = openraft::Entry<TypeConfig>,
         SnapshotData = Cursor<Vec<u8>>,
-        AsyncRuntime = super::runtime::Runtime,
+        AsyncRuntime = super::runtime::RaftRuntime,
 );
 
 pub type Raft = openraft::Raft<TypeConfig>;
 pub type Entry = openraft::Entry<TypeConfig>;
-pub type Stored = StoredMembership<u64, RaftNode>;
+pub type RaftMembership = StoredMembership<u64, RaftNode>;
 
 /// Converts a log id. Raft counts from 0. The database counts from 1, because 0 means none.
 #[must_use]
-pub fn position_of(log_id: &LogId<u64>) -> RaftPosition {
+pub fn to_position(log_id: &LogId<u64>) -> RaftPosition {
     RaftPosition {
         index: log_id.index + 1,
         term: log_id.leader_id.term,
@@ -82,9 +82,9 @@ pub fn position_of(log_id: &LogId<u64>) -> RaftPosition {
     }
 }
 
-/// The inverse of [`position_of`].
+/// The inverse of [`to_position`].
 #[must_use]
-pub fn log_id_of(position: &RaftPosition) -> Option<LogId<u64>> {
+pub fn to_log_id(position: &RaftPosition) -> Option<LogId<u64>> {
     let leader = CommittedLeaderId::new(position.term, position.leader);
     Some(LogId::new(leader, position.index.checked_sub(1)?))
 }
@@ -93,16 +93,16 @@ pub fn log_id_of(position: &RaftPosition) -> Option<LogId<u64>> {
 ///
 /// # Errors
 /// When the membership cannot be encoded.
-pub fn membership_of(stored: &Stored) -> Result<Membership, ClusterError> {
+pub fn encode_membership(stored: &RaftMembership) -> Result<Membership, ClusterError> {
     Ok(Membership {
         raft: encode(stored)?.into(),
-        members: members_of(stored),
+        members: to_members(stored),
     })
 }
 
 /// The members as messages carry them.
 #[must_use]
-pub fn members_of(stored: &Stored) -> Vec<Member> {
+pub fn to_members(stored: &RaftMembership) -> Vec<Member> {
     let voters: Vec<u64> = stored.voter_ids().collect();
     let member = |(id, node): (&u64, &RaftNode)| Member {
         raft_id: *id,

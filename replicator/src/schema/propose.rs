@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use openraft::error::{ClientWriteError, RaftError};
 use prost::Message;
-use proto::limits::Check;
+use proto::limits::CheckLimits;
 use proto::v1::change::Kind;
 use proto::v1::{
     ApplyResult, PeerProposeRequest, ProposeRequest, ProposeResponse, WaitAppliedRequest,
@@ -19,18 +19,18 @@ use proto::v1::{
 use proto::{ClusterError, ErrorCode};
 use tokio::time::Instant;
 
-use super::vacancy::no_leader;
-use crate::boxed::Boxed;
+use super::no_leader::no_leader_message;
+use crate::boxed::BoxFuture;
 use crate::node::Node;
-use crate::raft::types::{Outcome, Proposal, Raft};
+use crate::raft::types::{Proposal, ProposalOutcome, Raft};
 
 /// The total time limit of a proposal.
-pub const LIMIT: Duration = Duration::from_secs(10);
-const AGAIN: Duration = Duration::from_millis(100);
+pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Longest time that a drop waits for other members.
-const EVERYWHERE: Duration = Duration::from_secs(2);
+const PEER_APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Only members with a heartbeat within this time are waited for.
-const HEARD: Duration = Duration::from_secs(5);
+const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(5);
 /// The number of bits in a version below its milliseconds.
 const VERSION_BITS: u32 = 22;
 
@@ -48,19 +48,19 @@ pub fn new_request_id(node: &Node) -> Vec<u8> {
 pub fn propose(
     node: &Arc<Node>,
     request: ProposeRequest,
-) -> Boxed<Result<ProposeResponse, ClusterError>> {
+) -> BoxFuture<Result<ProposeResponse, ClusterError>> {
     let node = node.clone();
-    Box::pin(async move { put_in_order(&node, request).await })
+    Box::pin(async move { propose_and_wait(&node, request).await })
 }
 
-async fn put_in_order(
+async fn propose_and_wait(
     node: &Arc<Node>,
     request: ProposeRequest,
 ) -> Result<ProposeResponse, ClusterError> {
     request.check()?;
-    let deadline = Instant::now() + LIMIT;
-    let result = decide(node, &request, deadline).await?;
-    wait_here(node, result.index, deadline).await.map_err(|()| {
+    let deadline = Instant::now() + PROPOSAL_TIMEOUT;
+    let result = commit_with_retry(node, &request, deadline).await?;
+    wait_applied_locally(node, result.index, deadline).await.map_err(|()| {
         ClusterError::new(
             ErrorCode::OutcomeUnknown,
             "the change is committed, but the database of this node has not applied it within 10 s",
@@ -68,7 +68,7 @@ async fn put_in_order(
     })?;
     let mut not_applied = Vec::new();
     if request.everywhere && result.code.is_empty() {
-        not_applied = wait_everywhere(node, result.index).await;
+        not_applied = wait_applied_on_peers(node, result.index).await;
     }
     Ok(ProposeResponse {
         result: Some(result),
@@ -77,56 +77,65 @@ async fn put_in_order(
 }
 
 /// Asks the leader until it responds. The request id keeps a change from being applied twice.
-async fn decide(
+async fn commit_with_retry(
     node: &Arc<Node>,
     request: &ProposeRequest,
     deadline: Instant,
 ) -> Result<ApplyResult, ClusterError> {
     let mut was_sent = false;
-    let mut last = String::new();
+    let mut last_error = String::new();
     loop {
-        let tried = tokio::time::timeout_at(deadline, attempt(node, request)).await;
-        match tried {
+        let result = tokio::time::timeout_at(deadline, try_commit(node, request)).await;
+        match result {
             Ok(Ok(result)) => return Ok(result),
             Ok(Err(error)) => match error.code {
                 ErrorCode::NoLeader | ErrorCode::NotLeader | ErrorCode::NotReady => {
-                    last = error.message;
+                    last_error = error.message;
                 }
                 ErrorCode::OutcomeUnknown => {
                     was_sent = true;
-                    last = error.message;
+                    last_error = error.message;
                 }
                 _ => return Err(error),
             },
             Err(_) => was_sent = was_sent || node.raft.view.borrow().leader != 0,
         }
-        if Instant::now() + AGAIN >= deadline {
+        if Instant::now() + RETRY_DELAY >= deadline {
             break;
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
     if was_sent {
-        if last.is_empty() {
-            last = no_leader(node);
+        if last_error.is_empty() {
+            last_error = no_leader_message(node);
         }
         let message =
-            format!("outcome unknown: the change was sent, but no response arrived ({last})");
+            format!("outcome unknown: the change was sent, but no response arrived ({last_error})");
         return Err(ClusterError::new(ErrorCode::OutcomeUnknown, message));
     }
-    Err(ClusterError::new(ErrorCode::NoLeader, no_leader(node)))
+    Err(ClusterError::new(
+        ErrorCode::NoLeader,
+        no_leader_message(node),
+    ))
 }
 
-async fn attempt(node: &Arc<Node>, request: &ProposeRequest) -> Result<ApplyResult, ClusterError> {
+async fn try_commit(
+    node: &Arc<Node>,
+    request: &ProposeRequest,
+) -> Result<ApplyResult, ClusterError> {
     let raft = node.raft.handle.borrow().clone();
     let view = node.raft.view.borrow().clone();
     if let Some(raft) = raft.filter(|_| view.is_leader) {
-        return write(node, &raft, (node.address(), request)).await;
+        return commit_as_leader(node, &raft, (node.address(), request)).await;
     }
     if view.leader == 0 || view.leader_addr.is_empty() || view.leader_addr == node.address() {
-        return Err(ClusterError::new(ErrorCode::NoLeader, no_leader(node)));
+        return Err(ClusterError::new(
+            ErrorCode::NoLeader,
+            no_leader_message(node),
+        ));
     }
-    let calls = node.directory.calls(&view.leader_addr);
-    let mut calls = calls.ok_or_else(|| {
+    let client = node.directory.client(&view.leader_addr);
+    let mut client = client.ok_or_else(|| {
         ClusterError::new(
             ErrorCode::NoLeader,
             format!("the leader {} is not a known peer", view.leader_addr),
@@ -136,23 +145,28 @@ async fn attempt(node: &Arc<Node>, request: &ProposeRequest) -> Result<ApplyResu
         sender: Some(node.sender()),
         request: Some(request.clone()),
     };
-    let answer = calls
-        .propose(node.directory.request(message, LIMIT))
+    let response = client
+        .propose(node.directory.request(message, PROPOSAL_TIMEOUT))
         .await?;
-    answer.into_inner().result.ok_or_else(|| {
+    response.into_inner().result.ok_or_else(|| {
         ClusterError::new(ErrorCode::Internal, "the leader's response has no result")
     })
 }
 
 /// Rejects a version far ahead of cluster time, because the clocks of all nodes would follow it.
-fn check_version(version: u64, of: &str, now_ms: u64, bound_ms: u64) -> Result<(), ClusterError> {
+fn check_version(
+    version: u64,
+    origin: &str,
+    now_ms: u64,
+    max_skew_ms: u64,
+) -> Result<(), ClusterError> {
     let ahead_ms = (version >> VERSION_BITS).saturating_sub(now_ms);
-    match ahead_ms <= bound_ms.saturating_mul(2) {
+    match ahead_ms <= max_skew_ms.saturating_mul(2) {
         true => Ok(()),
         false => Err(ClusterError::new(
             ErrorCode::ClockWrong,
             format!(
-                "the version of the change from {of} is {ahead_ms} ms ahead of cluster time: that node's clock is \
+                "the version of the change from {origin} is {ahead_ms} ms ahead of cluster time: that node's clock is \
                  wrong, or was wrong when the data to delete was written"
             ),
         )),
@@ -163,10 +177,10 @@ fn check_version(version: u64, of: &str, now_ms: u64, bound_ms: u64) -> Result<(
 ///
 /// # Errors
 /// When this node no longer leads, or one of the two nodes has a wrong clock.
-pub async fn write(
+pub async fn commit_as_leader(
     node: &Node,
     raft: &Raft,
-    (of, request): (&str, &ProposeRequest),
+    (origin, request): (&str, &ProposeRequest),
 ) -> Result<ApplyResult, ClusterError> {
     let offset = node.directory.cluster_offset_ms();
     if offset.unsigned_abs() > node.config.cluster.max_clock_skew_ms {
@@ -177,9 +191,9 @@ pub async fn write(
         );
         return Err(ClusterError::new(ErrorCode::ClockWrong, message));
     }
-    let now_ms = node.wall.ms().saturating_add_signed(offset);
-    let bound_ms = node.config.cluster.max_clock_skew_ms;
-    check_version(request.version, of, now_ms, bound_ms)?;
+    let now_ms = node.clock.now_ms().saturating_add_signed(offset);
+    let max_skew_ms = node.config.cluster.max_clock_skew_ms;
+    check_version(request.version, origin, now_ms, max_skew_ms)?;
     let kind = request
         .change
         .as_ref()
@@ -196,8 +210,8 @@ pub async fn write(
         change: change.unwrap_or_default(),
     };
     match raft.client_write(proposal).await {
-        Ok(written) => {
-            let outcome: Outcome = written.data;
+        Ok(response) => {
+            let outcome: ProposalOutcome = response.data;
             Ok(outcome.into())
         }
         Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(ClusterError::new(
@@ -218,7 +232,7 @@ pub async fn write(
 ///
 /// # Errors
 /// When the deadline passes.
-pub async fn wait_here(node: &Node, index: u64, deadline: Instant) -> Result<(), ()> {
+pub async fn wait_applied_locally(node: &Node, index: u64, deadline: Instant) -> Result<(), ()> {
     let mut applied = node.raft.applied.subscribe();
     let reached = applied.wait_for(|applied| *applied >= index);
     match tokio::time::timeout_at(deadline, reached).await {
@@ -228,28 +242,31 @@ pub async fn wait_here(node: &Node, index: u64, deadline: Instant) -> Result<(),
 }
 
 /// Waits for all members with a recent heartbeat. Returns those that have not applied the index in time.
-async fn wait_everywhere(node: &Arc<Node>, index: u64) -> Vec<String> {
-    let mut waits = tokio::task::JoinSet::new();
-    let heard = node.directory.heard_within(HEARD).into_iter();
-    let senders = heard.filter_map(|heard| heard.introduction.sender);
-    for sender in senders.filter(|sender| node.is_of_cluster(Some(sender))) {
+async fn wait_applied_on_peers(node: &Arc<Node>, index: u64) -> Vec<String> {
+    let mut tasks = tokio::task::JoinSet::new();
+    let heartbeats = node
+        .directory
+        .heartbeats_within(MAX_HEARTBEAT_AGE)
+        .into_iter();
+    let senders = heartbeats.filter_map(|heartbeat| heartbeat.introduction.sender);
+    for sender in senders.filter(|sender| node.is_same_cluster(Some(sender))) {
         let address = sender.cluster_addr;
-        let Some(mut calls) = node.directory.calls(&address) else {
+        let Some(mut client) = node.directory.client(&address) else {
             continue;
         };
         let message = WaitAppliedRequest {
             sender: Some(node.sender()),
             index,
-            timeout_ms: u64::try_from(EVERYWHERE.as_millis()).unwrap_or(0),
+            timeout_ms: u64::try_from(PEER_APPLY_TIMEOUT.as_millis()).unwrap_or(0),
         };
-        let request = node.directory.request(message, EVERYWHERE);
-        waits.spawn(async move {
-            let answer = calls.wait_applied(request).await;
-            let applied = answer.map_or(0, |answer| answer.into_inner().applied);
+        let request = node.directory.request(message, PEER_APPLY_TIMEOUT);
+        tasks.spawn(async move {
+            let response = client.wait_applied(request).await;
+            let applied = response.map_or(0, |response| response.into_inner().applied);
             (applied < index).then_some(address)
         });
     }
-    let mut missing: Vec<_> = waits.join_all().await.into_iter().flatten().collect();
+    let mut missing: Vec<_> = tasks.join_all().await.into_iter().flatten().collect();
     missing.sort();
     missing
 }
@@ -259,13 +276,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_that_all_clocks_would_follow_is_refused_by_name() {
+    fn version_far_ahead_is_rejected_naming_origin() {
         let version = |ms: u64| ms << VERSION_BITS;
         let check = |version| check_version(version, "b:8086", 1_000_000, 10_000);
         assert_eq!(check(0), Ok(()), "internal changes have no version");
         assert_eq!(check(version(1_020_000)), Ok(()));
-        let refused = check(version(1_020_001)).unwrap_err();
-        assert_eq!(refused.code, ErrorCode::ClockWrong);
-        assert!(refused.message.contains("b:8086"), "{refused}");
+        let error = check(version(1_020_001)).unwrap_err();
+        assert_eq!(error.code, ErrorCode::ClockWrong);
+        assert!(error.message.contains("b:8086"), "{error}");
     }
 }

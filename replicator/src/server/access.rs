@@ -3,7 +3,7 @@
 use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use parking_lot::Mutex;
-use proto::config::{Peer, Scheme};
+use proto::config::{PeerAddress, Scheme};
 
 use crate::node::Node;
 use crate::peer::client::PeerClient;
@@ -18,10 +18,10 @@ impl MetricsAccess {
         if !(node.config.auth.enabled && node.config.metrics.require_auth) {
             return true;
         }
-        let Some(given) = headers.get(AUTHORIZATION) else {
+        let Some(credentials) = headers.get(AUTHORIZATION) else {
             return false;
         };
-        let database = Peer {
+        let database = PeerAddress {
             address: node.address().to_string(),
             scheme: match node.config.server.tls_enabled {
                 true => Scheme::Https,
@@ -29,16 +29,16 @@ impl MetricsAccess {
             },
         };
         let mut client = PeerClient::new(database, &node.directory);
-        match client.lets_in("/metrics", given).await {
-            Ok(is_known) => {
-                if is_known {
-                    *self.0.lock() = Some(given.clone());
+        match client.accepts_credentials("/metrics", credentials).await {
+            Ok(is_accepted) => {
+                if is_accepted {
+                    *self.0.lock() = Some(credentials.clone());
                 }
-                is_known
+                is_accepted
             }
             Err(error) => {
                 tracing::debug!(%error, "cannot verify metrics credentials with the database");
-                self.0.lock().as_ref() == Some(given)
+                self.0.lock().as_ref() == Some(credentials)
             }
         }
     }

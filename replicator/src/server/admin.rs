@@ -177,7 +177,7 @@ pub const METRICS: &[(&str, &str, &str)] = &[
 
 /// The section of `docs/metrics.md` about the replicator.
 #[must_use]
-pub fn document() -> String {
+pub fn metrics_markdown() -> String {
     let mut text = String::from(
         "\n`GET /metrics` at `cluster.replicator_addr` returns these metrics in the same format. Metrics of a\n\
          peer have the label `peer`, which contains its address. This section is generated from the table in\n\
@@ -193,7 +193,7 @@ pub fn document() -> String {
 
 /// Answers an HTTP request other than gRPC.
 #[must_use]
-pub fn answer(node: &Node, path: &str) -> Response<Full<Bytes>> {
+pub fn handle_request(node: &Node, path: &str) -> Response<Full<Bytes>> {
     match path {
         "/health" => health(node),
         "/metrics" => {
@@ -206,37 +206,37 @@ pub fn answer(node: &Node, path: &str) -> Response<Full<Bytes>> {
 
 /// The response to a request for metrics without valid credentials.
 #[must_use]
-pub fn ask_who() -> Response<Full<Bytes>> {
+pub fn unauthorized_response() -> Response<Full<Bytes>> {
     let text =
         "authentication as a database user is required to read metrics (metrics.require_auth)\n";
     let mut response = respond(StatusCode::UNAUTHORIZED, "text/plain", text.into());
-    let basic = hyper::header::HeaderValue::from_static("Basic realm=\"HyperbyteDB\"");
+    let challenge = hyper::header::HeaderValue::from_static("Basic realm=\"HyperbyteDB\"");
     response
         .headers_mut()
-        .insert(hyper::header::WWW_AUTHENTICATE, basic);
+        .insert(hyper::header::WWW_AUTHENTICATE, challenge);
     response
 }
 
-fn respond(status: StatusCode, kind: &'static str, text: String) -> Response<Full<Bytes>> {
+fn respond(status: StatusCode, content_type: &'static str, text: String) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(Bytes::from(text)));
     *response.status_mut() = status;
-    let kind = hyper::header::HeaderValue::from_static(kind);
+    let content_type = hyper::header::HeaderValue::from_static(content_type);
     response
         .headers_mut()
-        .insert(hyper::header::CONTENT_TYPE, kind);
+        .insert(hyper::header::CONTENT_TYPE, content_type);
     response
 }
 
 fn health(node: &Node) -> Response<Full<Bytes>> {
-    let degraded = status::degraded(node);
-    let word = if degraded.is_empty() {
+    let degraded = status::current_problems(node);
+    let health_status = if degraded.is_empty() {
         "pass"
     } else {
         "degraded"
     };
     let body = serde_json::json!({
         "name": "hyperbytedb-replicator",
-        "status": word,
+        "status": health_status,
         "message": degraded.join("; "),
         "version": env!("CARGO_PKG_VERSION"),
     });
@@ -246,35 +246,47 @@ fn health(node: &Node) -> Response<Full<Bytes>> {
 fn metrics(node: &Node) -> String {
     let status = status::status(node);
     let raft = node.raft.view.borrow().clone();
-    let feed = node.sending.feed.read().clone();
-    let (ring, taken) = feed.map_or((0, 0), |feed| {
-        feed.read(|feed| (feed.ring_bytes(), feed.taken()))
+    let queue = node.replication.queue.read().clone();
+    let (ring_bytes, read_through) = queue.map_or((0, 0), |queue| {
+        queue.read(|queue| (queue.ring_bytes(), queue.read_through()))
     });
-    let flag = |holds: bool| f64::from(u8::from(holds));
+    let flag = |condition: bool| f64::from(u8::from(condition));
     let count = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed) as f64;
     let gaps = node
-        .observed
+        .database_status
         .state
         .borrow()
         .as_ref()
         .map_or(0, |state| state.gaps.len());
-    let plain = [
+    let node_values = [
         ("up", 1.0),
-        ("database_up", flag(node.observed.state.borrow().is_some())),
+        (
+            "database_up",
+            flag(node.database_status.state.borrow().is_some()),
+        ),
         ("degraded", status.degraded.len() as f64),
         (
             "tls_certificate_expires_timestamp_seconds",
-            node.directory.tls().get().expires as f64,
+            node.directory.tls().get().expires_at as f64,
         ),
-        ("ring_bytes", ring as f64),
-        ("taken", taken as f64),
+        ("ring_bytes", ring_bytes as f64),
+        ("taken", read_through as f64),
         ("acknowledged", status.acknowledged as f64),
         ("hint_bytes", status.hint_bytes as f64),
-        ("hints_written_total", count(&node.sending.hinting.written)),
-        ("hints_cut_total", count(&node.sending.hinting.cut)),
-        ("agreement_sessions_total", count(&node.sessions.done)),
+        (
+            "hints_written_total",
+            count(&node.replication.hint_log.written_count),
+        ),
+        (
+            "hints_cut_total",
+            count(&node.replication.hint_log.dropped_count),
+        ),
+        ("agreement_sessions_total", count(&node.sessions.completed)),
         ("agreement_failures_total", count(&node.sessions.failed)),
-        ("agreement_differing_total", count(&node.sessions.differing)),
+        (
+            "agreement_differing_total",
+            count(&node.sessions.differing_ranges),
+        ),
         ("agreement_rows_total", count(&node.sessions.rows)),
         ("agreement_bytes_total", count(&node.sessions.bytes)),
         ("gaps", gaps as f64),
@@ -287,7 +299,7 @@ fn metrics(node: &Node) -> String {
         ("raft_applied_index", status.applied_index as f64),
         ("raft_members", raft.members.len() as f64),
     ];
-    let mut samples: Vec<(String, String)> = plain
+    let mut samples: Vec<(String, String)> = node_values
         .into_iter()
         .map(|(name, value)| {
             (
@@ -296,15 +308,15 @@ fn metrics(node: &Node) -> String {
             )
         })
         .collect();
-    let silence = node.silence().as_millis() as u64;
-    let now = node.wall.ms();
+    let peer_timeout_ms = node.peer_timeout().as_millis() as u64;
+    let now = node.clock.now_ms();
     for peer in &status.peers {
-        let state = node.sending.pipeline(&peer.cluster_addr);
+        let state = node.replication.pipeline(&peer.cluster_addr);
         let state = state.unwrap_or_default();
         let values = [
             (
                 "up",
-                flag(now.saturating_sub(peer.last_heartbeat_ms) <= silence),
+                flag(now.saturating_sub(peer.last_heartbeat_ms) <= peer_timeout_ms),
             ),
             ("lag_entries", peer.lag_entries as f64),
             ("lag_bytes", peer.lag_bytes as f64),
@@ -316,7 +328,7 @@ fn metrics(node: &Node) -> String {
             ("entries_total", count(&state.entries)),
             ("bytes_total", count(&state.bytes)),
             ("failures_total", count(&state.failures)),
-            ("refusals_total", count(&state.refusals)),
+            ("refusals_total", count(&state.rejections)),
         ];
         for (name, value) in values {
             let label = format!("{{peer=\"{}\"}} {value}", peer.cluster_addr);
@@ -336,18 +348,18 @@ fn metrics(node: &Node) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::document;
+    use super::metrics_markdown;
 
     /// `HYPERBYTEDB_WRITE_DOCS=1 cargo test --release --workspace` updates the section.
     #[test]
-    fn the_documentation_is_that_of_the_table() {
-        let place = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/metrics.md");
-        let held = std::fs::read_to_string(place).unwrap();
-        let (other, own) = held.split_once("\n## Replicator\n").unwrap();
+    fn metrics_documentation_matches_table() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/metrics.md");
+        let content = std::fs::read_to_string(path).unwrap();
+        let (preamble, section) = content.split_once("\n## Replicator\n").unwrap();
         if std::env::var_os("HYPERBYTEDB_WRITE_DOCS").is_some() {
-            let text = format!("{other}\n## Replicator\n{}", document());
-            return std::fs::write(place, text).unwrap();
+            let text = format!("{preamble}\n## Replicator\n{}", metrics_markdown());
+            return std::fs::write(path, text).unwrap();
         }
-        assert_eq!(own, document());
+        assert_eq!(section, metrics_markdown());
     }
 }

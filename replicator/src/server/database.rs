@@ -52,9 +52,9 @@ impl Replicator for ReplicatorService {
         &self,
         _request: Request<MembersRequest>,
     ) -> Result<Response<MembersResponse>, Status> {
-        let mut nodes = vec![status::itself(&self.node)];
-        nodes.extend(status::peers(&self.node));
-        let state = self.node.observed.state.borrow().clone();
+        let mut nodes = vec![status::local_status(&self.node)];
+        nodes.extend(status::peer_statuses(&self.node));
+        let state = self.node.database_status.state.borrow().clone();
         Ok(Response::new(MembersResponse {
             nodes,
             member_list: state.and_then(|state| state.member_list),
@@ -77,12 +77,12 @@ impl Replicator for ReplicatorService {
         if self.node.raft.view.borrow().is_leader {
             hand_over(&self.node).await;
         }
-        let feed = self.node.sending.feed.read().clone();
-        let remaining = feed.map_or(0, |feed| {
-            let now = feed.now_ms();
-            feed.read(|feed| {
-                let peers = feed.peers().keys();
-                peers.map(|peer| feed.lag(peer, now).0).max().unwrap_or(0)
+        let queue = self.node.replication.queue.read().clone();
+        let remaining = queue.map_or(0, |queue| {
+            let now = queue.now_ms();
+            queue.read(|queue| {
+                let peers = queue.peers().keys();
+                peers.map(|peer| queue.lag(peer, now).0).max().unwrap_or(0)
             })
         });
         Ok(Response::new(DrainResponse { remaining }))

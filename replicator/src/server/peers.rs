@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::storage::Snapshot;
-use proto::limits::Check;
+use proto::limits::CheckLimits;
 use proto::v1::peer_server::Peer;
 use proto::v1::{
     CampaignRequest, CampaignResponse, DigestsResponse, HelloRequest, HelloResponse,
@@ -18,17 +18,17 @@ use proto::v1::{
 use proto::{ClusterError, ErrorCode};
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::hello::introduction::introduction;
-use crate::hello::judge::judge;
-use crate::hello::moved::may_have_moved;
+use crate::heartbeat::address_change::may_have_moved;
+use crate::heartbeat::admission::check_peer;
+use crate::heartbeat::introduction::introduction;
 use crate::node::Node;
 use crate::raft::types::{Raft, decode, encode};
 use crate::schema::{propose, read_index};
 
 /// Largest accepted snapshot, in bytes.
-const SNAPSHOT_BYTES_MAX: u64 = 1 << 30;
+const MAX_SNAPSHOT_BYTES: u64 = 1 << 30;
 /// Longest wait for an index, in milliseconds.
-const WAIT_MS_MAX: u64 = 10_000;
+const MAX_WAIT_MS: u64 = 10_000;
 
 /// The gRPC service for other replicators.
 pub struct PeerService {
@@ -43,7 +43,8 @@ impl Peer for PeerService {
         &self,
         request: Request<PeerTablesRequest>,
     ) -> Result<Response<TablesResponse>, Status> {
-        let request = self.asked(request, |asked| (asked.sender, asked.request))?;
+        let request =
+            self.unwrap_data_request(request, |message| (message.sender, message.request))?;
         Ok(Response::new(self.node.database.tables(request).await?))
     }
 
@@ -51,7 +52,8 @@ impl Peer for PeerService {
         &self,
         request: Request<PeerDigestsRequest>,
     ) -> Result<Response<DigestsResponse>, Status> {
-        let request = self.asked(request, |asked| (asked.sender, asked.request))?;
+        let request =
+            self.unwrap_data_request(request, |message| (message.sender, message.request))?;
         request.check()?;
         Ok(Response::new(self.node.database.digests(request).await?))
     }
@@ -60,16 +62,18 @@ impl Peer for PeerService {
         &self,
         request: Request<PeerSeriesDigestsRequest>,
     ) -> Result<Response<SeriesDigestsResponse>, Status> {
-        let request = self.asked(request, |asked| (asked.sender, asked.request))?;
-        let answer = self.node.database.series_digests(request).await?;
-        Ok(Response::new(answer))
+        let request =
+            self.unwrap_data_request(request, |message| (message.sender, message.request))?;
+        let response = self.node.database.series_digests(request).await?;
+        Ok(Response::new(response))
     }
 
     async fn rows(
         &self,
         request: Request<PeerRowsRequest>,
     ) -> Result<Response<Self::RowsStream>, Status> {
-        let request = self.asked(request, |asked| (asked.sender, asked.request))?;
+        let request =
+            self.unwrap_data_request(request, |message| (message.sender, message.request))?;
         request.check()?;
         Ok(Response::new(self.node.database.rows(request).await?))
     }
@@ -78,56 +82,58 @@ impl Peer for PeerService {
         &self,
         request: Request<HelloRequest>,
     ) -> Result<Response<HelloResponse>, Status> {
-        let received_at_ns = self.node.wall.ns();
+        let received_at_ns = self.node.clock.now_ns();
         let malformed = || ClusterError::new(ErrorCode::Malformed, "the heartbeat has no sender");
-        let other = request.into_inner().me.ok_or_else(malformed)?;
-        other.check()?;
-        let verdict = judge(&self.node, &other);
-        let address = other
+        let peer = request.into_inner().me.ok_or_else(malformed)?;
+        peer.check()?;
+        let admission = check_peer(&self.node, &peer);
+        let address = peer
             .sender
             .as_ref()
             .map(|sender| sender.cluster_addr.clone());
         let address = address.unwrap_or_default();
-        let (refused_code, refused) = match verdict {
+        let (rejection_code, rejection) = match admission {
             Ok(()) => {
-                if self.node.is_of_cluster(other.sender.as_ref()) {
-                    self.node.learn_last_runs(&other.last_runs);
-                    if self.has_moved(other.sender.as_ref()) {
+                if self.node.is_same_cluster(peer.sender.as_ref()) {
+                    self.node.merge_last_runs(&peer.last_runs);
+                    if self.has_moved(peer.sender.as_ref()) {
                         // In a cluster of two, the other node can do nothing until this one knows its address.
                         self.node.directory.add(&address);
                     }
                 }
-                self.node.directory.heard(other, None, self.node.wall.ms());
+                self.node
+                    .directory
+                    .record_heartbeat(peer, None, self.node.clock.now_ms());
                 (String::new(), String::new())
             }
             Err(error) => {
                 self.node
                     .directory
-                    .block(&address, Some(error.message.clone()));
+                    .set_block_reason(&address, Some(error.message.clone()));
                 (error.code.text().to_string(), error.message)
             }
         };
         Ok(Response::new(HelloResponse {
             me: Some(introduction(&self.node)),
             received_at_ns,
-            sent_at_ns: self.node.wall.ns(),
-            refused_code,
-            refused,
+            sent_at_ns: self.node.clock.now_ns(),
+            refused_code: rejection_code,
+            refused: rejection,
         }))
     }
 
     async fn append(&self, request: Request<RaftMessage>) -> Result<Response<RaftAnswer>, Status> {
         let message = request.into_inner();
-        let raft = self.raft_for(message.sender.as_ref(), message.to_raft_id)?;
-        let answer = raft.append_entries(decode(&message.payload)?).await;
-        respond(&answer.map_err(|error| not_ready(&error))?)
+        let raft = self.raft_for_target(message.sender.as_ref(), message.to_raft_id)?;
+        let response = raft.append_entries(decode(&message.payload)?).await;
+        respond(&response.map_err(|error| not_ready(&error))?)
     }
 
     async fn vote(&self, request: Request<RaftMessage>) -> Result<Response<RaftAnswer>, Status> {
         let message = request.into_inner();
-        let raft = self.raft_for(message.sender.as_ref(), message.to_raft_id)?;
-        let answer = raft.vote(decode(&message.payload)?).await;
-        respond(&answer.map_err(|error| not_ready(&error))?)
+        let raft = self.raft_for_target(message.sender.as_ref(), message.to_raft_id)?;
+        let response = raft.vote(decode(&message.payload)?).await;
+        respond(&response.map_err(|error| not_ready(&error))?)
     }
 
     async fn install_snapshot(
@@ -139,10 +145,10 @@ impl Peer for PeerService {
         let first = chunks.message().await?;
         let header = first.and_then(|chunk| chunk.header);
         let header = header.ok_or_else(|| malformed("the snapshot has no header"))?;
-        if header.bytes > SNAPSHOT_BYTES_MAX {
+        if header.bytes > MAX_SNAPSHOT_BYTES {
             return Err(malformed("the snapshot exceeds 1 GiB").into());
         }
-        let raft = self.raft_for(header.sender.as_ref(), header.to_raft_id)?;
+        let raft = self.raft_for_target(header.sender.as_ref(), header.to_raft_id)?;
         let mut data = Vec::new();
         while let Some(chunk) = chunks.message().await? {
             chunk.check()?;
@@ -159,8 +165,8 @@ impl Peer for PeerService {
             meta,
             snapshot: Box::new(Cursor::new(data)),
         };
-        let answer = raft.install_full_snapshot(vote, snapshot).await;
-        respond(&answer.map_err(|error| not_ready(&error))?)
+        let response = raft.install_full_snapshot(vote, snapshot).await;
+        respond(&response.map_err(|error| not_ready(&error))?)
     }
 
     async fn propose(
@@ -168,13 +174,13 @@ impl Peer for PeerService {
         request: Request<PeerProposeRequest>,
     ) -> Result<Response<PeerProposeResponse>, Status> {
         let message = request.into_inner();
-        let raft = self.leading(message.sender.as_ref())?;
+        let raft = self.raft_if_leader(message.sender.as_ref())?;
         let malformed = || ClusterError::new(ErrorCode::Malformed, "the request has no proposal");
         let request = message.request.ok_or_else(malformed)?;
         request.check()?;
-        let of = message.sender.map(|sender| sender.cluster_addr);
-        let of = of.unwrap_or_default();
-        let result = propose::write(&self.node, &raft, (&of, &request)).await?;
+        let origin = message.sender.map(|sender| sender.cluster_addr);
+        let origin = origin.unwrap_or_default();
+        let result = propose::commit_as_leader(&self.node, &raft, (&origin, &request)).await?;
         Ok(Response::new(PeerProposeResponse {
             result: Some(result),
         }))
@@ -184,8 +190,8 @@ impl Peer for PeerService {
         &self,
         request: Request<PeerReadIndexRequest>,
     ) -> Result<Response<PeerReadIndexResponse>, Status> {
-        let raft = self.leading(request.into_inner().sender.as_ref())?;
-        let index = read_index::here(&raft).await?;
+        let raft = self.raft_if_leader(request.into_inner().sender.as_ref())?;
+        let index = read_index::local_read_index(&raft).await?;
         Ok(Response::new(PeerReadIndexResponse { index }))
     }
 
@@ -206,10 +212,10 @@ impl Peer for PeerService {
         request: Request<CampaignRequest>,
     ) -> Result<Response<CampaignResponse>, Status> {
         let message = request.into_inner();
-        self.known(message.sender.as_ref())?;
+        self.check_sender(message.sender.as_ref())?;
         let raft = self.raft()?;
-        let elected = raft.trigger().elect().await;
-        elected.map_err(|error| not_ready(&error))?;
+        let result = raft.trigger().elect().await;
+        result.map_err(|error| not_ready(&error))?;
         Ok(Response::new(CampaignResponse {}))
     }
 
@@ -218,11 +224,11 @@ impl Peer for PeerService {
         request: Request<WaitAppliedRequest>,
     ) -> Result<Response<WaitAppliedResponse>, Status> {
         let message = request.into_inner();
-        self.known(message.sender.as_ref())?;
-        let limit = Duration::from_millis(message.timeout_ms.min(WAIT_MS_MAX));
-        let deadline = tokio::time::Instant::now() + limit;
+        self.check_sender(message.sender.as_ref())?;
+        let timeout = Duration::from_millis(message.timeout_ms.min(MAX_WAIT_MS));
+        let deadline = tokio::time::Instant::now() + timeout;
         // The response has the index that was reached by then.
-        let _over = propose::wait_here(&self.node, message.index, deadline).await;
+        let _timeout = propose::wait_applied_locally(&self.node, message.index, deadline).await;
         let applied = *self.node.raft.applied.borrow();
         Ok(Response::new(WaitAppliedResponse { applied }))
     }
@@ -230,14 +236,14 @@ impl Peer for PeerService {
 
 impl PeerService {
     /// Checks that a request for data comes from this cluster, and unwraps it.
-    fn asked<T, R>(
+    fn unwrap_data_request<T, R>(
         &self,
         request: Request<T>,
-        parts: impl FnOnce(T) -> (Option<Sender>, Option<R>),
+        into_parts: impl FnOnce(T) -> (Option<Sender>, Option<R>),
     ) -> Result<R, ClusterError> {
-        let (sender, request) = parts(request.into_inner());
-        self.known(sender.as_ref())?;
-        if !self.node.is_of_cluster(sender.as_ref()) {
+        let (sender, request) = into_parts(request.into_inner());
+        self.check_sender(sender.as_ref())?;
+        if !self.node.is_same_cluster(sender.as_ref()) {
             let message = "data is served only to nodes of the same cluster";
             return Err(ClusterError::new(ErrorCode::NotReady, message));
         }
@@ -245,21 +251,24 @@ impl PeerService {
     }
 
     /// Rejects nodes with which this node does not communicate.
-    fn known(&self, sender: Option<&Sender>) -> Result<(), ClusterError> {
+    fn check_sender(&self, sender: Option<&Sender>) -> Result<(), ClusterError> {
         let malformed = || ClusterError::new(ErrorCode::Malformed, "the message has no sender");
         let sender = sender.ok_or_else(malformed)?;
         sender.check()?;
-        let own = self.node.cluster_id();
-        if !own.is_empty() && !sender.cluster_id.is_empty() && own != sender.cluster_id {
+        let cluster_id = self.node.cluster_id();
+        if !cluster_id.is_empty()
+            && !sender.cluster_id.is_empty()
+            && cluster_id != sender.cluster_id
+        {
             let message = format!("{} belongs to another cluster", sender.cluster_addr);
             return Err(ClusterError::new(ErrorCode::OtherCluster, message));
         }
-        let heard = self.node.directory.last_heard(&sender.cluster_addr);
-        let known = heard.and_then(|heard| heard.introduction.sender);
-        let is_other = known.is_some_and(|known| {
-            known.db_id != 0 && sender.db_id != 0 && known.node_id != sender.node_id
+        let heartbeat = self.node.directory.last_heartbeat(&sender.cluster_addr);
+        let last_sender = heartbeat.and_then(|heartbeat| heartbeat.introduction.sender);
+        let has_id_changed = last_sender.is_some_and(|last_sender| {
+            last_sender.db_id != 0 && sender.db_id != 0 && last_sender.node_id != sender.node_id
         });
-        if is_other || sender.node_id == self.node.config.cluster.node_id {
+        if has_id_changed || sender.node_id == self.node.config.cluster.node_id {
             let message = format!(
                 "{} claims node id {}, which belongs to another node",
                 sender.cluster_addr, sender.node_id
@@ -271,13 +280,13 @@ impl PeerService {
 
     fn has_moved(&self, sender: Option<&Sender>) -> bool {
         sender.is_some_and(|sender| {
-            let place = self.place_of(sender);
-            place.is_some_and(|place| may_have_moved(&self.node, &place))
+            let member_addr = self.registered_address(sender);
+            member_addr.is_some_and(|member_addr| may_have_moved(&self.node, &member_addr))
         })
     }
 
     /// The address under which a member was added, if the sender has a different one.
-    fn place_of(&self, sender: &Sender) -> Option<String> {
+    fn registered_address(&self, sender: &Sender) -> Option<String> {
         let raft = self.node.raft.view.borrow();
         let mut members = raft.members.iter();
         let member = members.find(|member| member.raft_id == sender.raft_id)?;
@@ -292,17 +301,17 @@ impl PeerService {
         })
     }
 
-    fn raft_for(&self, sender: Option<&Sender>, target: u64) -> Result<Raft, ClusterError> {
-        self.known(sender)?;
-        self.check_place(sender)?;
+    fn raft_for_target(&self, sender: Option<&Sender>, target: u64) -> Result<Raft, ClusterError> {
+        self.check_sender(sender)?;
+        self.check_address(sender)?;
         let raft = self.raft()?;
-        let own = self.node.raft.view.borrow().raft_id;
-        match own == target {
+        let local_id = self.node.raft.view.borrow().raft_id;
+        match local_id == target {
             true => Ok(raft),
             false => Err(ClusterError::new(
                 ErrorCode::WrongTarget,
                 format!(
-                    "{} has Raft id {own:016x}, not {target:016x}",
+                    "{} has Raft id {local_id:016x}, not {target:016x}",
                     self.node.address()
                 ),
             )),
@@ -310,25 +319,25 @@ impl PeerService {
     }
 
     /// Rejects a copy of a member's disk, because it could vote a second time.
-    fn check_place(&self, sender: Option<&Sender>) -> Result<(), ClusterError> {
+    fn check_address(&self, sender: Option<&Sender>) -> Result<(), ClusterError> {
         let Some(sender) = sender else {
             return Ok(());
         };
-        let place = self.place_of(sender);
-        match place.filter(|place| !may_have_moved(&self.node, place)) {
+        let member_addr = self.registered_address(sender);
+        match member_addr.filter(|member_addr| !may_have_moved(&self.node, member_addr)) {
             None => Ok(()),
-            Some(place) => Err(ClusterError::new(
+            Some(member_addr) => Err(ClusterError::new(
                 ErrorCode::SameNodeId,
                 format!(
-                    "{} uses the Raft id of {place}: its directory is a copy, or its address has changed",
+                    "{} uses the Raft id of {member_addr}: its directory is a copy, or its address has changed",
                     sender.cluster_addr
                 ),
             )),
         }
     }
 
-    fn leading(&self, sender: Option<&Sender>) -> Result<Raft, ClusterError> {
-        self.known(sender)?;
+    fn raft_if_leader(&self, sender: Option<&Sender>) -> Result<Raft, ClusterError> {
+        self.check_sender(sender)?;
         match self.node.raft.view.borrow().is_leader {
             true => self.raft(),
             false => Err(ClusterError::new(

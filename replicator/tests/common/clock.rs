@@ -6,81 +6,81 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use proto::v1::Clock;
-use replicator::wall::Wall;
+use replicator::clock::NodeClock;
 use storage::{HybridClock, MonotonicClock, WallClock};
 
-const BOUND_MS: u64 = 10_000;
+const MAX_SKEW_MS: u64 = 10_000;
 
 /// The clocks of a machine, in the form that the engine uses.
-struct OfMachine {
-    wall: Arc<dyn Wall>,
-    first: Instant,
+struct ClockAdapter {
+    node_clock: Arc<dyn NodeClock>,
+    epoch: Instant,
 }
 
-impl WallClock for OfMachine {
+impl WallClock for ClockAdapter {
     fn now_ns(&self) -> i64 {
-        self.wall.ns()
+        self.node_clock.now_ns()
     }
 }
 
-impl MonotonicClock for OfMachine {
+impl MonotonicClock for ClockAdapter {
     fn now(&self) -> Instant {
-        self.first + Duration::from_nanos(self.wall.steady_ns().unsigned_abs())
+        self.epoch + Duration::from_nanos(self.node_clock.monotonic_ns().unsigned_abs())
     }
 }
 
 /// Clones share one clock.
 #[derive(Clone)]
 pub struct DatabaseClock {
-    wall: Arc<dyn Wall>,
+    node_clock: Arc<dyn NodeClock>,
     hybrid: Arc<Mutex<HybridClock>>,
-    knows_time: Arc<AtomicBool>,
+    is_time_known: Arc<AtomicBool>,
     /// Whether the database trusts its wall clock, regardless of cluster time.
-    pub is_stubborn: bool,
+    pub ignores_cluster_time: bool,
 }
 
 impl DatabaseClock {
-    pub fn new(wall: Arc<dyn Wall>) -> Self {
+    pub fn new(node_clock: Arc<dyn NodeClock>) -> Self {
         Self {
-            hybrid: Arc::new(Mutex::new(begun(&wall))),
-            wall,
-            knows_time: Arc::default(),
-            is_stubborn: false,
+            hybrid: Arc::new(Mutex::new(new_hybrid_clock(&node_clock))),
+            node_clock,
+            is_time_known: Arc::default(),
+            ignores_cluster_time: false,
         }
     }
 
     /// Resets the clock for a restart of the database process.
     pub fn restart(&self) {
-        *self.hybrid.lock() = begun(&self.wall);
-        self.knows_time.store(false, Ordering::Relaxed);
+        *self.hybrid.lock() = new_hybrid_clock(&self.node_clock);
+        self.is_time_known.store(false, Ordering::Relaxed);
     }
 
-    pub fn learn(&self, told: Clock) {
+    pub fn set_cluster_time(&self, cluster_clock: Clock) {
         let hybrid = self.hybrid.lock();
-        hybrid.set_cluster_time(told.now_ns, told.bound_ms);
-        self.knows_time.store(true, Ordering::Relaxed);
+        hybrid.set_cluster_time(cluster_clock.now_ns, cluster_clock.bound_ms);
+        self.is_time_known.store(true, Ordering::Relaxed);
     }
 
     /// Whether the replicator has reported cluster time. The database assigns no version before that.
-    pub fn knows_time(&self) -> bool {
-        self.knows_time.load(Ordering::Relaxed)
+    pub fn is_time_known(&self) -> bool {
+        self.is_time_known.load(Ordering::Relaxed)
     }
 
     /// Milliseconds since 1970.
     pub fn now_ms(&self) -> u64 {
-        match self.is_stubborn {
-            true => self.wall.ms(),
+        match self.ignores_cluster_time {
+            true => self.node_clock.now_ms(),
             false => u64::try_from(self.hybrid.lock().now_ns() / 1_000_000).unwrap_or(0),
         }
     }
 }
 
-fn begun(wall: &Arc<dyn Wall>) -> HybridClock {
-    let clocks = Arc::new(OfMachine {
-        wall: wall.clone(),
-        first: Instant::now(),
+fn new_hybrid_clock(node_clock: &Arc<dyn NodeClock>) -> HybridClock {
+    let clocks = Arc::new(ClockAdapter {
+        node_clock: node_clock.clone(),
+        epoch: Instant::now(),
     });
     let clock = HybridClock::new(0, clocks.clone(), clocks);
-    clock.join_cluster(BOUND_MS);
+    clock.join_cluster(MAX_SKEW_MS);
     clock
 }

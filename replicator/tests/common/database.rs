@@ -15,18 +15,18 @@ use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
 use prost::Message;
 use proto::config::DATABASE_SOCKET;
-use proto::entry::{Header, Kind};
+use proto::entry::{EntryHeader, EntryKind};
 use proto::frame::{self, header};
-use proto::limits::Check;
+use proto::limits::CheckLimits;
 use proto::v1::change::Kind as ChangeKind;
 use proto::v1::database_server::{Database, DatabaseServer};
 use proto::v1::follow_item::Item;
 use proto::v1::log_entry::Payload;
 use proto::v1::*;
 use proto::{ClusterError, ErrorCode, LogId, NodeId};
+use replicator::clock::SystemClock;
 use replicator::config::Config;
 use replicator::sockets::{Listener, Sockets};
-use replicator::wall::SystemWall;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_stream::Stream;
@@ -34,16 +34,16 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::clock::DatabaseClock;
-use super::points::{self, Delete, Place, Points, Written};
+use super::points::{self, PointKey, PointStore, Tombstone, VersionedValue};
 
 type Origin = (u32, u64);
 
 /// The state on disk, which survives a stop.
 #[derive(Debug, Default, Clone, PartialEq)]
-pub struct Disk {
-    pub own: Vec<(u64, Bytes)>,
+pub struct DiskState {
+    pub local_entries: Vec<(u64, Bytes)>,
     pub truncated: u64,
-    pub last: u64,
+    pub last_position: u64,
     pub watermarks: BTreeMap<Origin, u64>,
     pub gaps: BTreeMap<Origin, Vec<(u64, u64)>>,
     pub stored: BTreeMap<Origin, Vec<u64>>,
@@ -52,190 +52,202 @@ pub struct Disk {
     pub membership_at: Option<RaftPosition>,
     pub cluster_id: Bytes,
     pub changes: Vec<String>,
-    pub list: MemberList,
+    pub member_list: MemberList,
     pub results: Vec<(Bytes, ApplyResult)>,
     pub is_syncing: bool,
-    pub points: Points,
+    pub points: PointStore,
     /// The newest version that the database has assigned or seen.
-    pub clock: u64,
+    pub max_version: u64,
     /// The version of the last schema change.
     pub schema_version: u64,
 }
 
 /// The knowledge of an observer who sees all databases.
 #[derive(Debug, Default)]
-pub struct Witness {
+pub struct ClusterObserver {
     /// The applied entries of the Raft log, by index: term and content.
-    pub agreed: Mutex<BTreeMap<u64, (u64, String)>>,
+    pub applied_entries: Mutex<BTreeMap<u64, (u64, String)>>,
     /// All deletes so far.
-    pub deletes: Mutex<Vec<Delete>>,
+    pub deletes: Mutex<Vec<Tombstone>>,
 }
 
 /// A model of a database. Clones share its state.
 #[derive(Clone)]
-pub struct Model {
+pub struct DatabaseModel {
     pub node_id: u32,
-    log: Arc<AtomicU64>,
-    db: Arc<AtomicU64>,
-    pub disk: Arc<Mutex<Disk>>,
+    wal_id: Arc<AtomicU64>,
+    catalog_id: Arc<AtomicU64>,
+    pub disk: Arc<Mutex<DiskState>>,
     pub progress: Arc<Mutex<ProgressUpdate>>,
     /// The status with which `/write` rejects requests; 0 if it accepts them.
-    pub refuses: Arc<AtomicU16>,
+    pub reject_status: Arc<AtomicU16>,
     pub requests: Arc<AtomicU64>,
-    grown: watch::Sender<u64>,
+    wal_end: watch::Sender<u64>,
     /// With an observer, the model reports gaps and closes them.
-    pub witness: Option<Arc<Witness>>,
+    pub observer: Option<Arc<ClusterObserver>>,
     /// Acknowledges every fourth request without storing its entries.
-    pub forgets: bool,
+    pub drops_writes: bool,
     pub clock: DatabaseClock,
 }
 
-impl Model {
+impl DatabaseModel {
     pub fn new(node_id: u32) -> Self {
         let node = u64::from(node_id);
         Self {
             node_id,
-            log: Arc::new(AtomicU64::new(0x1000 + node)),
-            db: Arc::new(AtomicU64::new(0x2000 + node)),
+            wal_id: Arc::new(AtomicU64::new(0x1000 + node)),
+            catalog_id: Arc::new(AtomicU64::new(0x2000 + node)),
             disk: Arc::default(),
             progress: Arc::default(),
-            refuses: Arc::default(),
+            reject_status: Arc::default(),
             requests: Arc::default(),
-            grown: watch::Sender::new(0),
-            witness: None,
-            forgets: false,
-            clock: DatabaseClock::new(Arc::new(SystemWall)),
+            wal_end: watch::Sender::new(0),
+            observer: None,
+            drops_writes: false,
+            clock: DatabaseClock::new(Arc::new(SystemClock)),
         }
     }
 
     pub fn db_id(&self) -> u64 {
-        self.db.load(Ordering::Relaxed)
+        self.catalog_id.load(Ordering::Relaxed)
     }
 
     /// The watermark of another node's WAL: the position up to which this database has its entries.
-    pub fn watermark(&self, log: u64) -> u64 {
+    pub fn watermark(&self, wal_id: u64) -> u64 {
         let disk = self.disk.lock();
-        let mut held = disk.watermarks.iter();
-        let held = held.find(|((_, held), _)| *held == log);
-        held.map_or(0, |(_, position)| *position)
+        let mut watermarks = disk.watermarks.iter();
+        let entry = watermarks.find(|((_, id), _)| *id == wal_id);
+        entry.map_or(0, |(_, position)| *position)
     }
 
-    pub fn log_id(&self) -> u64 {
-        self.log.load(Ordering::Relaxed)
+    pub fn wal_id(&self) -> u64 {
+        self.wal_id.load(Ordering::Relaxed)
     }
 
     /// Appends `count` entries of `bytes` bytes each, as a client's writes would. Returns the position of the last one.
     pub fn write(&self, count: usize, bytes: usize) -> u64 {
         let mut disk = self.disk.lock();
         for _ in 0..count {
-            let position = disk.last + 1;
-            let payload: Vec<u8> = (0..bytes).map(|at| (at as u64 ^ position) as u8).collect();
-            let after = disk.own.last().map_or(0, |(position, _)| *position);
-            let entry = Header {
+            let position = disk.last_position + 1;
+            let payload: Vec<u8> = (0..bytes)
+                .map(|index| (index as u64 ^ position) as u8)
+                .collect();
+            let previous_position = disk
+                .local_entries
+                .last()
+                .map_or(0, |(position, _)| *position);
+            let entry = EntryHeader {
                 version: (u64::from(u32::MAX) << 40) + position,
                 flags: 0,
-                kind: Kind::Batch,
+                kind: EntryKind::Batch,
                 origin_node: NodeId(0),
-                origin_log: LogId(0),
+                origin_wal: LogId(0),
                 origin_position: 0,
-                after,
+                previous_position,
                 schema_index: 0,
                 database: "db",
                 policy: "rp",
                 payload: &payload,
             };
-            disk.own.push((position, entry.encode().into()));
-            disk.last = position;
+            disk.local_entries.push((position, entry.encode().into()));
+            disk.last_position = position;
         }
-        let last = disk.last;
+        let last = disk.last_position;
         drop(disk);
-        self.grown.send_replace(last);
+        self.wal_end.send_replace(last);
         last
     }
 
     /// Appends one entry with points, as a client's write would. Returns its position and the written points.
-    pub fn write_points(&self, points: &[(Place, u64)]) -> (u64, Vec<(Place, Written)>) {
+    pub fn write_points(
+        &self,
+        points: &[(PointKey, u64)],
+    ) -> (u64, Vec<(PointKey, VersionedValue)>) {
         let mut disk = self.disk.lock();
-        let version = draw(&mut disk, self.clock.now_ms());
-        let written = points.iter().map(|(place, value)| {
+        let version = next_version(&mut disk, self.clock.now_ms());
+        let values = points.iter().map(|(key, value)| {
             (
-                *place,
-                Written {
+                *key,
+                VersionedValue {
                     version,
                     value: *value,
                 },
             )
         });
-        let written: Vec<(Place, Written)> = written.collect();
-        let position = disk.last + 1;
-        let entry = Header {
+        let values: Vec<(PointKey, VersionedValue)> = values.collect();
+        let position = disk.last_position + 1;
+        let entry = EntryHeader {
             version,
             flags: 0,
-            kind: Kind::Batch,
+            kind: EntryKind::Batch,
             origin_node: NodeId(0),
-            origin_log: LogId(0),
+            origin_wal: LogId(0),
             origin_position: 0,
-            after: disk.own.last().map_or(0, |(position, _)| *position),
+            previous_position: disk
+                .local_entries
+                .last()
+                .map_or(0, |(position, _)| *position),
             schema_index: 0,
             database: "db",
             policy: "rp",
-            payload: &points::encode(written.iter().copied()),
+            payload: &points::encode(values.iter().copied()),
         };
-        disk.own.push((position, entry.encode().into()));
-        disk.last = position;
-        for (place, written) in &written {
-            disk.points.put(*place, *written);
+        disk.local_entries.push((position, entry.encode().into()));
+        disk.last_position = position;
+        for (key, value) in &values {
+            disk.points.put(*key, *value);
         }
         drop(disk);
-        self.grown.send_replace(position);
-        (position, written)
+        self.wal_end.send_replace(position);
+        (position, values)
     }
 
     /// A new version, above all that the database has seen.
-    pub fn draw(&self) -> u64 {
-        draw(&mut self.disk.lock(), self.clock.now_ms())
+    pub fn next_version(&self) -> u64 {
+        next_version(&mut self.disk.lock(), self.clock.now_ms())
     }
 
     /// Loses all disks: the database gets a new catalog and a new WAL.
-    pub fn lose(&self) {
-        let law = self.disk.lock().points.law;
+    pub fn lose_disks(&self) {
+        let rule = self.disk.lock().points.rule;
         self.wipe();
-        self.disk.lock().points.law = law;
-        self.log.fetch_add(0x100, Ordering::Relaxed);
+        self.disk.lock().points.rule = rule;
+        self.wal_id.fetch_add(0x100, Ordering::Relaxed);
     }
 
     /// Loses all data, and gets a new catalog.
     pub fn wipe(&self) {
-        *self.disk.lock() = Disk::default();
-        self.db.fetch_add(0x100, Ordering::Relaxed);
+        *self.disk.lock() = DiskState::default();
+        self.catalog_id.fetch_add(0x100, Ordering::Relaxed);
     }
 
     /// Truncates the WAL, whether or not any peer has its entries.
     pub fn truncate(&self, through: u64) {
         let mut disk = self.disk.lock();
         disk.truncated = disk.truncated.max(through);
-        disk.own.retain(|(position, _)| *position > through);
+        disk.local_entries
+            .retain(|(position, _)| *position > through);
     }
 
-    pub fn own(&self) -> Vec<u64> {
+    pub fn local_positions(&self) -> Vec<u64> {
         self.disk
             .lock()
-            .own
+            .local_entries
             .iter()
             .map(|(position, _)| *position)
             .collect()
     }
 
-    pub fn stored(&self, log: u64) -> Vec<u64> {
+    pub fn stored_positions(&self, wal_id: u64) -> Vec<u64> {
         let disk = self.disk.lock();
-        let of_log = disk.stored.iter().find(|((_, held), _)| *held == log);
-        of_log.map(|(_, stored)| stored.clone()).unwrap_or_default()
+        let entry = disk.stored.iter().find(|((_, id), _)| *id == wal_id);
+        entry.map(|(_, stored)| stored.clone()).unwrap_or_default()
     }
 
-    pub fn gaps(&self, log: u64) -> Vec<(u64, u64)> {
+    pub fn gaps(&self, wal_id: u64) -> Vec<(u64, u64)> {
         let disk = self.disk.lock();
-        let of_log = disk.gaps.iter().find(|((_, held), _)| *held == log);
-        of_log.map(|(_, gaps)| gaps.clone()).unwrap_or_default()
+        let entry = disk.gaps.iter().find(|((_, id), _)| *id == wal_id);
+        entry.map(|(_, gaps)| gaps.clone()).unwrap_or_default()
     }
 
     pub fn changes(&self) -> Vec<String> {
@@ -247,27 +259,28 @@ impl Model {
     }
 
     fn receive(&self, headers: &hyper::HeaderMap, body: Bytes) -> Result<u64, (u16, u64)> {
-        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-        let number = |name: &str| text(name).and_then(|value| value.parse::<u64>().ok());
-        let bad = (400, 0);
-        if text(header::CLUSTER_SECRET) != Some("s3cret") {
+        let header_text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+        let header_number =
+            |name: &str| header_text(name).and_then(|value| value.parse::<u64>().ok());
+        let bad_request = (400, 0);
+        if header_text(header::CLUSTER_SECRET) != Some("s3cret") {
             return Err((403, 0));
         }
-        assert_eq!(text("content-type"), Some(frame::CONTENT_TYPE));
-        assert_eq!(text(header::REPLICATED), Some("true"));
-        let node = number(header::ORIGIN_NODE).ok_or(bad)? as u32;
-        let log = text(header::ORIGIN_LOG)
-            .and_then(|log| log.parse::<LogId>().ok())
-            .ok_or(bad)?;
-        let after = number(header::AFTER).ok_or(bad)?;
-        let through = number(header::THROUGH).ok_or(bad)?;
-        let is_compressed = text("content-encoding") == Some(frame::ZSTD);
-        let frames = frame::decode(body, is_compressed, 64 << 20).map_err(|_| bad)?;
+        assert_eq!(header_text("content-type"), Some(frame::CONTENT_TYPE));
+        assert_eq!(header_text(header::REPLICATED), Some("true"));
+        let node = header_number(header::ORIGIN_NODE).ok_or(bad_request)? as u32;
+        let wal_id = header_text(header::ORIGIN_LOG)
+            .and_then(|text| text.parse::<LogId>().ok())
+            .ok_or(bad_request)?;
+        let after = header_number(header::AFTER).ok_or(bad_request)?;
+        let through = header_number(header::THROUGH).ok_or(bad_request)?;
+        let is_compressed = header_text("content-encoding") == Some(frame::ZSTD);
+        let frames = frame::decode(body, is_compressed, 64 << 20).map_err(|_| bad_request)?;
         let mut disk = self.disk.lock();
-        let origin = (node, log.0);
+        let origin = (node, wal_id.0);
         let mut watermark = disk.watermarks.get(&origin).copied().unwrap_or(0);
         if after > watermark {
-            if text(header::GAP) != Some("true") {
+            if header_text(header::GAP) != Some("true") {
                 return Err((409, watermark));
             }
             disk.gaps
@@ -276,24 +289,24 @@ impl Model {
                 .push((watermark, after));
             watermark = after;
         }
-        let forgets = self.forgets && self.requests.load(Ordering::Relaxed) % 4 == 1;
-        for one in frames {
-            let entry = Header::read(&one.entry).map_err(|_| bad)?;
+        let drops_write = self.drops_writes && self.requests.load(Ordering::Relaxed) % 4 == 1;
+        for frame in frames {
+            let entry = EntryHeader::read(&frame.entry).map_err(|_| bad_request)?;
             assert!(!entry.is_replicated());
-            if one.position <= watermark || forgets {
+            if frame.position <= watermark || drops_write {
                 continue;
             }
             let points = points::decode(entry.payload);
             if !points.is_empty() && entry.version <= disk.points.purged_below {
                 // A purged tombstone may have hidden this point.
                 let gaps = disk.gaps.entry(origin).or_default();
-                gaps.push((one.position - 1, one.position));
+                gaps.push((frame.position - 1, frame.position));
                 continue;
             }
-            disk.stored.entry(origin).or_default().push(one.position);
-            for (place, written) in points {
-                disk.clock = disk.clock.max(written.version);
-                disk.points.put(place, written);
+            disk.stored.entry(origin).or_default().push(frame.position);
+            for (key, value) in points {
+                disk.max_version = disk.max_version.max(value.version);
+                disk.points.put(key, value);
             }
         }
         watermark = watermark.max(through);
@@ -301,33 +314,35 @@ impl Model {
         Ok(watermark)
     }
 
-    fn apply_one(&self, entry: &LogEntry) -> ApplyResult {
+    fn apply_entry(&self, entry: &LogEntry) -> ApplyResult {
         let mut disk = self.disk.lock();
-        let at = entry.at.unwrap();
+        let position = entry.at.unwrap();
         let mut result = ApplyResult {
-            index: at.index,
+            index: position.index,
             version: entry.version,
             ..ApplyResult::default()
         };
         if disk
             .applied
-            .is_some_and(|applied| applied.index >= at.index)
+            .is_some_and(|applied| applied.index >= position.index)
         {
             return result;
         }
-        if let Some(witness) = &self.witness {
-            let told = (at.term, format!("{:?}", entry.payload));
-            let mut agreed = witness.agreed.lock();
-            let held = agreed.entry(at.index).or_insert_with(|| told.clone());
+        if let Some(observer) = &self.observer {
+            let content = (position.term, format!("{:?}", entry.payload));
+            let mut applied_entries = observer.applied_entries.lock();
+            let first_content = applied_entries
+                .entry(position.index)
+                .or_insert_with(|| content.clone());
             assert_eq!(
-                *held, told,
+                *first_content, content,
                 "node {} applied a different entry at index {}",
-                self.node_id, at.index
+                self.node_id, position.index
             );
         }
         let expected = disk.applied.map_or(1, |applied| applied.index + 1);
-        assert_eq!(at.index, expected, "entry indexes are consecutive");
-        disk.applied = Some(at);
+        assert_eq!(position.index, expected, "entry indexes are consecutive");
+        disk.applied = Some(position);
         let repeated = disk.results.iter().find(|(id, _)| *id == entry.request_id);
         if let Some((_, result)) = repeated
             && !entry.request_id.is_empty()
@@ -338,22 +353,22 @@ impl Model {
             Payload::Blank(_) => {}
             Payload::Membership(membership) => {
                 disk.membership = Some(membership);
-                disk.membership_at = Some(at);
+                disk.membership_at = Some(position);
             }
             Payload::Change(change) => match change.kind.unwrap() {
                 ChangeKind::Delete(delete) => {
                     let version = entry.version.max(disk.schema_version + 1);
                     disk.schema_version = version;
-                    disk.clock = disk.clock.max(version);
+                    disk.max_version = disk.max_version.max(version);
                     result.version = version;
                     let series = match delete.measurements {
                         Some(delete::Measurements::Measurement(name)) => name.parse().unwrap(),
                         _ => 0,
                     };
-                    let delete = Delete { version, series };
+                    let delete = Tombstone { version, series };
                     disk.points.delete(delete);
-                    if let Some(witness) = &self.witness {
-                        witness.deletes.lock().push(delete);
+                    if let Some(observer) = &self.observer {
+                        observer.deletes.lock().push(delete);
                     }
                 }
                 ChangeKind::PurgeTombstones(purge) => disk.points.purge(purge.below),
@@ -363,16 +378,16 @@ impl Model {
                 ChangeKind::SetClusterId(_) => {}
                 ChangeKind::SetMembers(set) => {
                     for added in set.add {
-                        disk.list
+                        disk.member_list
                             .removed
-                            .retain(|one| one.cluster_addr != added.cluster_addr);
-                        disk.list.added.push(added);
+                            .retain(|member| member.cluster_addr != added.cluster_addr);
+                        disk.member_list.added.push(added);
                     }
                     for removed in set.remove {
-                        disk.list
+                        disk.member_list
                             .added
-                            .retain(|one| one.cluster_addr != removed.cluster_addr);
-                        disk.list.removed.push(removed);
+                            .retain(|member| member.cluster_addr != removed.cluster_addr);
+                        disk.member_list.removed.push(removed);
                     }
                 }
                 ChangeKind::CreateDatabase(created) if disk.changes.contains(&created.name) => {
@@ -391,29 +406,29 @@ impl Model {
     fn state_response(&self) -> StateResponse {
         let mut disk = self.disk.lock();
         // Like a real database, the model assigns no version before its clock is known to be right.
-        let version = match self.clock.knows_time() {
-            true => draw(&mut disk, self.clock.now_ms()),
+        let version = match self.clock.is_time_known() {
+            true => next_version(&mut disk, self.clock.now_ms()),
             false => 0,
         };
-        let (watermarks, gaps) = match self.witness {
-            Some(_) => told(&disk),
+        let (watermarks, gaps) = match self.observer {
+            Some(_) => watermarks_and_gaps(&disk),
             None => (Vec::new(), Vec::new()),
         };
         StateResponse {
             node_id: self.node_id,
-            db_id: self.db.load(Ordering::Relaxed),
-            log_id: self.log_id(),
+            db_id: self.catalog_id.load(Ordering::Relaxed),
+            log_id: self.wal_id(),
             cluster_id: disk.cluster_id.clone(),
             positions: Some(Positions {
                 truncated: disk.truncated,
-                durable: disk.last,
-                visible: disk.last,
+                durable: disk.last_position,
+                visible: disk.last_position,
                 ..Positions::default()
             }),
             applied: disk.applied,
             membership: disk.membership.clone(),
             membership_at: disk.membership_at,
-            member_list: Some(disk.list.clone()),
+            member_list: Some(disk.member_list.clone()),
             entry_format: 2,
             schema_index: disk.applied.map_or(0, |applied| applied.index),
             syncing: disk.is_syncing,
@@ -426,26 +441,26 @@ impl Model {
     }
 }
 
-fn draw(disk: &mut Disk, now_ms: u64) -> u64 {
+fn next_version(disk: &mut DiskState, now_ms: u64) -> u64 {
     // Rounded, so that clocks of different nodes assign equal versions now and then.
-    disk.clock = (disk.clock + 1).max((now_ms & !63) << 22);
-    disk.clock
+    disk.max_version = (disk.max_version + 1).max((now_ms & !63) << 22);
+    disk.max_version
 }
 
 /// The watermarks of other nodes' WALs, and the gaps in them.
-fn told(disk: &Disk) -> (Vec<Watermark>, Vec<Gap>) {
+fn watermarks_and_gaps(disk: &DiskState) -> (Vec<Watermark>, Vec<Gap>) {
     let watermarks = disk
         .watermarks
         .iter()
-        .map(|((node, log), position)| Watermark {
+        .map(|((node, wal_id), position)| Watermark {
             origin_node: *node,
-            log_id: *log,
+            log_id: *wal_id,
             position: *position,
         });
-    let gaps = disk.gaps.iter().flat_map(|((node, log), gaps)| {
+    let gaps = disk.gaps.iter().flat_map(|((node, wal_id), gaps)| {
         gaps.iter().map(|(after, through)| Gap {
             origin_node: *node,
-            log_id: *log,
+            log_id: *wal_id,
             after: *after,
             through: *through,
         })
@@ -454,7 +469,7 @@ fn told(disk: &Disk) -> (Vec<Watermark>, Vec<Gap>) {
 }
 
 /// A running database.
-pub struct ModelDatabase {
+pub struct ModelServer {
     tasks: JoinSet<()>,
     socket: Option<std::path::PathBuf>,
 }
@@ -468,23 +483,23 @@ async fn listen_local(
     if !address.is_empty() {
         return (sockets.listen(address).await.unwrap(), None);
     }
-    let socket = std::path::PathBuf::from(config.cluster.socket(DATABASE_SOCKET));
+    let socket = std::path::PathBuf::from(config.cluster.socket_path(DATABASE_SOCKET));
     let listener = replicator::server::bind_unix(&socket).unwrap();
     (Box::new(listener), Some(socket))
 }
 
-impl ModelDatabase {
-    pub async fn start(config: &Config, model: Model, sockets: &dyn Sockets) -> Self {
+impl ModelServer {
+    pub async fn start(config: &Config, model: DatabaseModel, sockets: &dyn Sockets) -> Self {
         model.clock.restart();
-        let (local, socket) = listen_local(config, sockets).await;
+        let (local_listener, socket) = listen_local(config, sockets).await;
         let http = sockets.listen(&config.cluster.cluster_addr).await.unwrap();
         let mut tasks = JoinSet::new();
-        let of_replicator = model.clone();
+        let grpc_model = model.clone();
         tasks.spawn(async move {
             let mut connections = JoinSet::new();
             loop {
-                let (stream, _) = local.accept().await.unwrap();
-                let service = DatabaseServer::new(Service(of_replicator.clone()))
+                let (stream, _) = local_listener.accept().await.unwrap();
+                let service = DatabaseServer::new(ModelService(grpc_model.clone()))
                     .max_decoding_message_size(64 << 20);
                 let service = TowerToHyperService::new(service);
                 connections.spawn(async move {
@@ -504,7 +519,7 @@ impl ModelDatabase {
                 let service = hyper::service::service_fn(move |request| {
                     let (model, addr) = (model.clone(), addr.clone());
                     async move {
-                        Ok::<_, std::convert::Infallible>(answer(&model, &addr, request).await)
+                        Ok::<_, std::convert::Infallible>(handle_http(&model, &addr, request).await)
                     }
                 });
                 connections.spawn(async move {
@@ -526,26 +541,26 @@ impl ModelDatabase {
     }
 }
 
-async fn answer(
-    model: &Model,
+async fn handle_http(
+    model: &DatabaseModel,
     replicator_addr: &str,
     request: HttpRequest<Incoming>,
 ) -> HttpResponse<Full<Bytes>> {
     let (head, body) = request.into_parts();
     if head.uri.path() == "/cluster/nodes" {
-        let page =
+        let body =
             format!(r#"{{"nodes":[{{"self":true,"replicator_addr":"{replicator_addr}"}}]}}"#);
-        return HttpResponse::new(Full::new(page.into()));
+        return HttpResponse::new(Full::new(body.into()));
     }
     let body = body.collect().await.unwrap().to_bytes();
     model.requests.fetch_add(1, Ordering::Relaxed);
-    let outcome = match model.refuses.load(Ordering::Relaxed) {
+    let outcome = match model.reject_status.load(Ordering::Relaxed) {
         0 => model.receive(&head.headers, body),
         status => Err((status, 0)),
     };
     let (status, watermark) = match outcome {
         Ok(watermark) => (204, watermark),
-        Err(refused) => refused,
+        Err(rejection) => rejection,
     };
     let mut builder = HttpResponse::builder().status(status);
     if status == 204 || status == 409 {
@@ -556,7 +571,7 @@ async fn answer(
 
 /// The content of a snapshot besides the list of changes: the cluster id, the version below which tombstones are
 /// purged, and the deletes.
-fn removed_of(disk: &Disk) -> Vec<RemovedMember> {
+fn encode_snapshot_state(disk: &DiskState) -> Vec<RemovedMember> {
     let id = disk.cluster_id.iter().map(|byte| format!("{byte:02x}"));
     let id = RemovedMember {
         cluster_addr: id.collect(),
@@ -567,7 +582,7 @@ fn removed_of(disk: &Disk) -> Vec<RemovedMember> {
         db_id: disk.schema_version,
         ..RemovedMember::default()
     };
-    let deletes = disk.points.deletes.iter().map(|delete| RemovedMember {
+    let deletes = disk.points.tombstones.iter().map(|delete| RemovedMember {
         raft_id: delete.version,
         db_id: u64::from(delete.series),
         ..RemovedMember::default()
@@ -575,29 +590,29 @@ fn removed_of(disk: &Disk) -> Vec<RemovedMember> {
     [id, versions].into_iter().chain(deletes).collect()
 }
 
-fn install(disk: &mut Disk, removed: &[RemovedMember]) {
+fn install_snapshot_state(disk: &mut DiskState, removed: &[RemovedMember]) {
     disk.schema_version = removed[0].db_id;
     for delete in &removed[1..] {
-        let delete = Delete {
+        let delete = Tombstone {
             version: delete.raft_id,
             series: delete.db_id as u8,
         };
-        if !disk.points.deletes.contains(&delete) {
+        if !disk.points.tombstones.contains(&delete) {
             disk.points.delete(delete);
         }
     }
     disk.points.purge(removed[0].raft_id);
 }
 
-struct Service(Model);
+struct ModelService(DatabaseModel);
 
-type Items<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
-impl Database for Service {
-    type FollowStream = Items<FollowItem>;
-    type SnapshotStream = Items<SnapshotChunk>;
-    type RowsStream = Items<RowsChunk>;
+impl Database for ModelService {
+    type FollowStream = ResponseStream<FollowItem>;
+    type SnapshotStream = ResponseStream<SnapshotChunk>;
+    type RowsStream = ResponseStream<RowsChunk>;
 
     async fn tables(&self, _: Request<TablesRequest>) -> Result<Response<TablesResponse>, Status> {
         let id = TableId {
@@ -644,7 +659,9 @@ impl Database for Service {
         let request = request.into_inner();
         let schema_index = self.0.state_response().schema_index;
         let disk = self.0.disk.lock();
-        let payload = disk.points.of_hours((request.from_hour, request.to_hour));
+        let payload = disk
+            .points
+            .encode_hours((request.from_hour, request.to_hour));
         let chunk = RowsChunk {
             entries: vec![payload.into()],
             schema_index,
@@ -664,9 +681,9 @@ impl Database for Service {
             return Err(ClusterError::new(ErrorCode::NotReady, message).into());
         }
         let mut rows = 0;
-        for (place, written) in chunk.entries.iter().flat_map(|entry| points::decode(entry)) {
-            disk.clock = disk.clock.max(written.version);
-            disk.points.put(place, written);
+        for (key, value) in chunk.entries.iter().flat_map(|entry| points::decode(entry)) {
+            disk.max_version = disk.max_version.max(value.version);
+            disk.points.put(key, value);
             rows += 1;
         }
         Ok(Response::new(MergeRowsResponse { rows }))
@@ -676,15 +693,15 @@ impl Database for Service {
         &self,
         request: Request<CloseGapsRequest>,
     ) -> Result<Response<CloseGapsResponse>, Status> {
-        if self.0.witness.is_none() {
+        if self.0.observer.is_none() {
             // The gaps stay, because tests without an observer check them afterwards.
             return Err(Status::unimplemented("gaps stay"));
         }
         let mut disk = self.0.disk.lock();
-        for through in request.into_inner().through {
-            let origin = (through.origin_node, through.log_id);
+        for watermark in request.into_inner().through {
+            let origin = (watermark.origin_node, watermark.log_id);
             let gaps = disk.gaps.entry(origin).or_default();
-            gaps.retain(|(_, end)| *end > through.position);
+            gaps.retain(|(_, end)| *end > watermark.position);
         }
         disk.gaps.retain(|_, gaps| !gaps.is_empty());
         Ok(Response::new(CloseGapsResponse {}))
@@ -700,8 +717,8 @@ impl Database for Service {
 
     async fn renew(&self, _: Request<RenewRequest>) -> Result<Response<RenewResponse>, Status> {
         self.0.disk.lock().is_syncing = true;
-        self.0.db.fetch_add(0x100, Ordering::Relaxed);
-        self.0.log.fetch_add(0x100, Ordering::Relaxed);
+        self.0.catalog_id.fetch_add(0x100, Ordering::Relaxed);
+        self.0.wal_id.fetch_add(0x100, Ordering::Relaxed);
         Ok(Response::new(RenewResponse {}))
     }
 
@@ -714,28 +731,31 @@ impl Database for Service {
         request: Request<FollowRequest>,
     ) -> Result<Response<Self::FollowStream>, Status> {
         let request = request.into_inner();
-        if request.log_id != self.0.log_id() {
+        if request.log_id != self.0.wal_id() {
             return Err(ClusterError::new(ErrorCode::OtherLog, "WAL id mismatch").into());
         }
         let (items, receiver) = mpsc::channel(4);
         let model = self.0.clone();
         tokio::spawn(async move {
-            let mut grown = model.grown.subscribe();
+            let mut wal_end = model.wal_end.subscribe();
             let mut after = request.after;
             loop {
-                grown.mark_unchanged();
-                let found = {
+                wal_end.mark_unchanged();
+                let wal_read = {
                     let disk = model.disk.lock();
-                    let above = disk.own.iter().filter(|(position, _)| *position > after);
-                    let entries: Vec<_> = above.take(100).cloned().collect();
+                    let later_entries = disk
+                        .local_entries
+                        .iter()
+                        .filter(|(position, _)| *position > after);
+                    let entries: Vec<_> = later_entries.take(100).cloned().collect();
                     (disk.truncated, entries)
                 };
-                if found.0 > after {
+                if wal_read.0 > after {
                     let gap = FollowGap {
                         after,
-                        through: found.0,
+                        through: wal_read.0,
                     };
-                    after = found.0;
+                    after = wal_read.0;
                     let item = FollowItem {
                         item: Some(Item::Gap(gap)),
                     };
@@ -744,15 +764,15 @@ impl Database for Service {
                     }
                     continue;
                 }
-                let Some((last, _)) = found.1.last() else {
+                let Some((last, _)) = wal_read.1.last() else {
                     tokio::select! {
-                        changed = grown.changed() => if changed.is_err() { return },
+                        changed = wal_end.changed() => if changed.is_err() { return },
                         () = items.closed() => return,
                     }
                     continue;
                 };
                 after = *last;
-                let entries = found
+                let entries = wal_read
                     .1
                     .into_iter()
                     .map(|(position, data)| Entry { position, data });
@@ -778,7 +798,7 @@ impl Database for Service {
         while let Some(update) = updates.message().await? {
             update.check()?;
             if let Some(clock) = update.clock {
-                self.0.clock.learn(clock);
+                self.0.clock.set_cluster_time(clock);
             }
             *self.0.progress.lock() = update;
         }
@@ -794,7 +814,7 @@ impl Database for Service {
         let results = request
             .entries
             .iter()
-            .map(|entry| self.0.apply_one(entry))
+            .map(|entry| self.0.apply_entry(entry))
             .collect();
         Ok(Response::new(ApplyResponse { results }))
     }
@@ -813,7 +833,7 @@ impl Database for Service {
                     cluster_addr: change.clone(),
                 })
                 .collect(),
-            removed: removed_of(&disk),
+            removed: encode_snapshot_state(&disk),
         };
         let data = content.encode_to_vec();
         let header = SnapshotHeader {
@@ -853,16 +873,16 @@ impl Database for Service {
         disk.changes = content
             .added
             .into_iter()
-            .map(|one| one.cluster_addr)
+            .map(|member| member.cluster_addr)
             .collect();
         let text = &content.removed[0].cluster_addr;
-        let byte = |at: usize| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
+        let byte = |offset: usize| u8::from_str_radix(&text[offset..offset + 2], 16).unwrap();
         disk.cluster_id = (0..text.len())
             .step_by(2)
             .map(byte)
             .collect::<Vec<_>>()
             .into();
-        install(&mut disk, &content.removed[1..]);
+        install_snapshot_state(&mut disk, &content.removed[1..]);
         disk.applied = header.applied;
         disk.membership = header.membership;
         disk.membership_at = header.membership_at;

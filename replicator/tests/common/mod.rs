@@ -4,8 +4,8 @@
 
 pub mod clock;
 pub mod database;
+pub mod latency;
 pub mod points;
-pub mod slow;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,17 +15,17 @@ use process_tests::tools::free_address;
 use proto::config::{Cluster, HintedHandoff};
 use replicator::app::{App, Environment};
 use replicator::config::Config;
-use replicator::sockets::{Sockets, Tcp};
+use replicator::sockets::{Sockets, TcpSockets};
 
-pub use database::{Model, ModelDatabase};
+pub use database::{DatabaseModel, ModelServer};
 
 /// Polls until a condition holds.
-pub async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
+pub async fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
+    let started_at = Instant::now();
+    while !condition() {
         assert!(
-            began.elapsed() < Duration::from_secs(40),
-            "timed out waiting until: {what}"
+            started_at.elapsed() < Duration::from_secs(40),
+            "timed out waiting until: {description}"
         );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -34,8 +34,8 @@ pub async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
 /// A node: a database and its replicator. Either of them may be down.
 pub struct TestNode {
     pub config: Config,
-    pub model: Model,
-    pub database: Option<ModelDatabase>,
+    pub model: DatabaseModel,
+    pub database: Option<ModelServer>,
     pub replicator: Option<App>,
     /// The network of the replicator.
     pub sockets: Arc<dyn Sockets>,
@@ -43,7 +43,8 @@ pub struct TestNode {
 
 impl TestNode {
     pub async fn start_database(&mut self) {
-        self.database = Some(ModelDatabase::start(&self.config, self.model.clone(), &Tcp).await);
+        self.database =
+            Some(ModelServer::start(&self.config, self.model.clone(), &TcpSockets).await);
     }
 
     pub async fn stop_database(&mut self) {
@@ -54,9 +55,9 @@ impl TestNode {
 
     pub async fn start_replicator(&mut self) {
         let mut environment = Environment::open(&self.config);
-        let began = Instant::now();
+        let started_at = Instant::now();
         // The previous replicator may not have released its disk yet.
-        while environment.is_err() && began.elapsed() < Duration::from_secs(10) {
+        while environment.is_err() && started_at.elapsed() < Duration::from_secs(10) {
             tokio::time::sleep(Duration::from_millis(20)).await;
             environment = Environment::open(&self.config);
         }
@@ -97,15 +98,15 @@ impl TestCluster {
         let node = |index: usize| {
             let others = addresses.iter().filter(|other| **other != addresses[index]);
             let home = directory.path().join(format!("n{}", index + 1));
-            let under = |name: &str| home.join(name).display().to_string();
+            let path_in_home = |name: &str| home.join(name).display().to_string();
             let cluster = Cluster {
                 enabled: true,
                 node_id: index as u32 + 1,
                 cluster_addr: addresses[index].clone(),
                 peers: others.cloned().collect::<Vec<_>>().join(", "),
                 replicator_addr: free_address(),
-                socket_dir: under("run"),
-                replicator_dir: under("replicator"),
+                socket_dir: path_in_home("run"),
+                replicator_dir: path_in_home("replicator"),
                 raft_heartbeat_interval_ms: 100,
                 raft_election_timeout_ms: 400,
                 heartbeat_interval_secs: 1,
@@ -118,11 +119,11 @@ impl TestCluster {
                 ..Config::default()
             };
             TestNode {
-                model: Model::new(index as u32 + 1),
+                model: DatabaseModel::new(index as u32 + 1),
                 config,
                 database: None,
                 replicator: None,
-                sockets: Arc::new(Tcp),
+                sockets: Arc::new(TcpSockets),
             }
         };
         let nodes = (0..count).map(node).collect();
@@ -166,7 +167,7 @@ impl TestCluster {
 
     /// The entries of node `from`'s WAL that node `to` has stored.
     pub fn stored(&self, from: usize, to: usize) -> Vec<u64> {
-        let log = self.nodes[from].model.log_id();
-        self.nodes[to].model.stored(log)
+        let wal_id = self.nodes[from].model.wal_id();
+        self.nodes[to].model.stored_positions(wal_id)
     }
 }

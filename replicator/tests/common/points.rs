@@ -8,110 +8,114 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use proto::v1::{Cell, Cells, DigestScope};
 
 /// The prefix of payloads that contain points.
-const MARK: &[u8] = b"points";
-const BYTES: usize = 3 + 8 + 8;
+const PAYLOAD_PREFIX: &[u8] = b"points";
+const POINT_BYTES: usize = 3 + 8 + 8;
 
 /// The key of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Place {
+pub struct PointKey {
     pub series: u8,
     pub hour: u8,
     pub field: u8,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Written {
+pub struct VersionedValue {
     pub version: u64,
     pub value: u64,
 }
 
 /// Hides the older values of a series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Delete {
+pub struct Tombstone {
     pub version: u64,
     pub series: u8,
 }
 
-impl Delete {
-    pub fn hides(&self, place: Place, written: Written) -> bool {
-        self.series == place.series && written.version < self.version
+impl Tombstone {
+    pub fn hides(&self, key: PointKey, value: VersionedValue) -> bool {
+        self.series == key.series && value.version < self.version
     }
 }
 
 /// The rule by which a database decides which values remain. All but the first one are wrong.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Law {
+pub enum ConflictRule {
     #[default]
     NewestWins,
     /// A delete removes newer values, too.
-    DeletesTakeAll,
+    DeleteRemovesNewer,
     /// Of equally new values, the last one to arrive wins.
-    LastOfEqualWins,
+    LastArrivalWinsTies,
     /// Tombstones are purged at once, even if older values may still arrive.
-    ForgetsDeletes,
+    PurgesImmediately,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Points {
-    pub law: Law,
-    pub values: BTreeMap<Place, Written>,
-    pub deletes: Vec<Delete>,
+pub struct PointStore {
+    pub rule: ConflictRule,
+    pub values: BTreeMap<PointKey, VersionedValue>,
+    pub tombstones: Vec<Tombstone>,
     /// Tombstones below this version were purged.
     pub purged_below: u64,
 }
 
-impl Points {
-    pub fn put(&mut self, place: Place, written: Written) {
-        if self.deletes.iter().any(|own| own.hides(place, written)) {
+impl PointStore {
+    pub fn put(&mut self, key: PointKey, value: VersionedValue) {
+        if self
+            .tombstones
+            .iter()
+            .any(|tombstone| tombstone.hides(key, value))
+        {
             return;
         }
-        match self.values.entry(place) {
-            Entry::Vacant(free) => {
-                free.insert(written);
+        match self.values.entry(key) {
+            Entry::Vacant(entry) => {
+                entry.insert(value);
             }
-            Entry::Occupied(mut held) => {
-                let is_newer = match self.law {
-                    Law::LastOfEqualWins => written.version >= held.get().version,
-                    _ => written > *held.get(),
+            Entry::Occupied(mut entry) => {
+                let is_newer = match self.rule {
+                    ConflictRule::LastArrivalWinsTies => value.version >= entry.get().version,
+                    _ => value > *entry.get(),
                 };
                 if is_newer {
-                    held.insert(written);
+                    entry.insert(value);
                 }
             }
         }
     }
 
-    pub fn delete(&mut self, delete: Delete) {
-        let takes_all = self.law == Law::DeletesTakeAll;
-        self.values.retain(|place, written| {
-            place.series != delete.series || !(takes_all || delete.hides(*place, *written))
+    pub fn delete(&mut self, delete: Tombstone) {
+        let removes_newer = self.rule == ConflictRule::DeleteRemovesNewer;
+        self.values.retain(|key, value| {
+            key.series != delete.series || !(removes_newer || delete.hides(*key, *value))
         });
-        if self.law != Law::ForgetsDeletes {
-            self.deletes.push(delete);
+        if self.rule != ConflictRule::PurgesImmediately {
+            self.tombstones.push(delete);
         }
     }
 
     pub fn purge(&mut self, below: u64) {
-        self.deletes.retain(|delete| delete.version >= below);
+        self.tombstones.retain(|delete| delete.version >= below);
         self.purged_below = self.purged_below.max(below);
     }
 
     /// The digests that a database computes from its files.
     pub fn cells(&self, scope: &DigestScope) -> Cells {
         let mut cells: BTreeMap<i64, (u64, u128)> = BTreeMap::new();
-        for (place, written) in &self.values {
-            let hour = i64::from(place.hour);
-            let counts = (scope.from_hour..=scope.to_hour).contains(&hour);
-            if !counts || scope.without_hours.contains(&hour) {
+        for (key, value) in &self.values {
+            let hour = i64::from(key.hour);
+            let is_in_scope = (scope.from_hour..=scope.to_hour).contains(&hour);
+            if !is_in_scope || scope.without_hours.contains(&hour) {
                 continue;
             }
-            let first = match i64::from(scope.cell_hours) {
+            let cell_start = match i64::from(scope.cell_hours) {
                 0 => scope.from_hour,
                 length => hour.div_euclid(length) * length,
             };
-            let (values, sum) = cells.entry(first).or_default();
+            let (values, sum) = cells.entry(cell_start).or_default();
             *values += 1;
-            *sum = sum.wrapping_add(sum_of(*place, *written));
+            *sum = sum.wrapping_add(digest(*key, *value));
         }
         let cells = cells.into_iter().map(|(hour, (values, sum))| Cell {
             hour,
@@ -125,47 +129,47 @@ impl Points {
     }
 
     /// The payload with the points of some hours.
-    pub fn of_hours(&self, hours: (i64, i64)) -> Vec<u8> {
-        let within = |place: &Place| (hours.0..=hours.1).contains(&i64::from(place.hour));
-        let wanted = self.values.iter().filter(|(place, _)| within(place));
-        encode(wanted.map(|(place, written)| (*place, *written)))
+    pub fn encode_hours(&self, hours: (i64, i64)) -> Vec<u8> {
+        let is_in_range = |key: &PointKey| (hours.0..=hours.1).contains(&i64::from(key.hour));
+        let selected = self.values.iter().filter(|(key, _)| is_in_range(key));
+        encode(selected.map(|(key, value)| (*key, *value)))
     }
 }
 
-fn sum_of(place: Place, written: Written) -> u128 {
+fn digest(key: PointKey, value: VersionedValue) -> u128 {
     let half = |salt: u8| {
         let mut hasher = DefaultHasher::new();
-        (salt, place, written).hash(&mut hasher);
+        (salt, key, value).hash(&mut hasher);
         u128::from(hasher.finish())
     };
     half(0) << 64 | half(1)
 }
 
-pub fn encode(points: impl Iterator<Item = (Place, Written)>) -> Vec<u8> {
-    let mut out = MARK.to_vec();
-    for (place, written) in points {
-        out.extend([place.series, place.hour, place.field]);
-        out.extend(written.version.to_le_bytes());
-        out.extend(written.value.to_le_bytes());
+pub fn encode(points: impl Iterator<Item = (PointKey, VersionedValue)>) -> Vec<u8> {
+    let mut out = PAYLOAD_PREFIX.to_vec();
+    for (key, value) in points {
+        out.extend([key.series, key.hour, key.field]);
+        out.extend(value.version.to_le_bytes());
+        out.extend(value.value.to_le_bytes());
     }
     out
 }
 
 /// Returns nothing for a payload without points.
-pub fn decode(payload: &[u8]) -> Vec<(Place, Written)> {
-    let points = payload.strip_prefix(MARK).unwrap_or_default();
+pub fn decode(payload: &[u8]) -> Vec<(PointKey, VersionedValue)> {
+    let points = payload.strip_prefix(PAYLOAD_PREFIX).unwrap_or_default();
     let number = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().unwrap());
     let point = |bytes: &[u8]| {
-        let place = Place {
+        let key = PointKey {
             series: bytes[0],
             hour: bytes[1],
             field: bytes[2],
         };
-        let written = Written {
+        let value = VersionedValue {
             version: number(&bytes[3..11]),
             value: number(&bytes[11..]),
         };
-        (place, written)
+        (key, value)
     };
-    points.chunks_exact(BYTES).map(point).collect()
+    points.chunks_exact(POINT_BYTES).map(point).collect()
 }

@@ -1,6 +1,6 @@
 //! Invariants that hold at any time, and conditions that hold after the cluster has healed.
 
 pub mod clocks;
-pub mod logs;
 pub mod points;
 pub mod schema;
+pub mod wals;

@@ -13,20 +13,20 @@ use proto::v1::{
     change::Kind, change_members_request, delete,
 };
 use replicator::app::{App, Environment};
+use replicator::clock::{NodeClock, SystemClock};
 use replicator::config::Config;
 use replicator::node::Node;
 use replicator::schema::membership::change_members;
 use replicator::schema::propose;
-use replicator::wall::{SystemWall, Wall};
 
-use super::invariants::clocks::Clocks;
-use super::lies::{Hints, RaftLog};
-use super::network::Simulated;
-use super::{Dice, Lie, NODES};
+use super::injected_bugs::{SimulatedHintStore, SimulatedRaftDisk};
+use super::invariants::clocks::ClockChecker;
+use super::network::SimulatedSockets;
+use super::{InjectedBug, NODES, SeededRng};
 use crate::common::clock::DatabaseClock;
-use crate::common::database::Witness;
-use crate::common::points::{Law, Place, Written};
-use crate::common::{Model, ModelDatabase};
+use crate::common::database::ClusterObserver;
+use crate::common::points::{ConflictRule, PointKey, VersionedValue};
+use crate::common::{DatabaseModel, ModelServer};
 
 /// There are few keys, so that nodes write to the same ones.
 const SERIES: u64 = 4;
@@ -35,36 +35,36 @@ const FIELDS: u64 = 2;
 
 /// A value whose write was acknowledged to a client.
 #[derive(Debug, Clone, Copy)]
-pub struct Value {
+pub struct AcknowledgedWrite {
     /// The id of the node that received the write.
     pub node: u32,
     pub position: u64,
-    pub place: Place,
-    pub written: Written,
+    pub key: PointKey,
+    pub value: VersionedValue,
     /// The disk with the value was lost before another node had it.
     pub may_be_lost: bool,
 }
 
 /// A clock that may be wrong.
 #[derive(Default)]
-pub struct Clock {
+pub struct SkewedClock {
     pub ahead_ms: AtomicI64,
 }
 
-impl Wall for Clock {
-    fn ns(&self) -> i64 {
-        SystemWall.ns() + self.ahead_ms.load(Ordering::Relaxed) * 1_000_000
+impl NodeClock for SkewedClock {
+    fn now_ns(&self) -> i64 {
+        SystemClock.now_ns() + self.ahead_ms.load(Ordering::Relaxed) * 1_000_000
     }
 
     /// Simulated time, which no fault affects.
-    fn steady_ns(&self) -> i64 {
-        SystemWall.ns()
+    fn monotonic_ns(&self) -> i64 {
+        SystemClock.now_ns()
     }
 }
 
 /// An operator's command to the remaining nodes.
 #[derive(Clone)]
-pub struct Order {
+pub struct MembershipCommand {
     /// The index of the node to remove or add.
     pub index: usize,
     pub is_removal: bool,
@@ -72,19 +72,19 @@ pub struct Order {
 
 /// The writes and changes that were acknowledged to clients, and the operator's command.
 #[derive(Default)]
-pub struct Told {
-    pub order: Mutex<Option<Order>>,
+pub struct History {
+    pub command: Mutex<Option<MembershipCommand>>,
     pub changes: Mutex<BTreeSet<String>>,
-    pub written: Mutex<Vec<Value>>,
-    pub tries: AtomicU64,
-    pub is_over: AtomicBool,
-    pub clocks: Clocks,
-    pub witness: Arc<Witness>,
+    pub writes: Mutex<Vec<AcknowledgedWrite>>,
+    pub attempts: AtomicU64,
+    pub is_stopped: AtomicBool,
+    pub clocks: ClockChecker,
+    pub observer: Arc<ClusterObserver>,
 }
 
 /// The disks that a node loses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Loss {
+pub enum DiskLoss {
     Database,
     Replicator,
     Both,
@@ -98,21 +98,26 @@ fn address(index: usize) -> String {
 #[derive(Clone)]
 pub struct Machine {
     config: Config,
-    pub model: Model,
-    pub hints: Arc<Hints>,
-    pub clock: Arc<Clock>,
-    raft: Arc<RaftLog>,
+    pub model: DatabaseModel,
+    pub hints: Arc<SimulatedHintStore>,
+    pub clock: Arc<SkewedClock>,
+    raft: Arc<SimulatedRaftDisk>,
     keeps_identity: bool,
-    dice: Arc<Dice>,
-    told: Arc<Told>,
+    rng: Arc<SeededRng>,
+    history: Arc<History>,
 }
 
 impl Machine {
-    pub fn new(index: usize, (seed, lie): (u64, Lie), home: &Path, told: &Arc<Told>) -> Self {
+    pub fn new(
+        index: usize,
+        (seed, bug): (u64, InjectedBug),
+        home: &Path,
+        history: &Arc<History>,
+    ) -> Self {
         let host = format!("n{}", index + 1);
         let peers = (0..NODES).filter(|other| *other != index);
         let peers: Vec<String> = peers.map(address).collect();
-        let under = |name: &str| home.join(&host).join(name).display().to_string();
+        let path_in_home = |name: &str| home.join(&host).join(name).display().to_string();
         let cluster = ClusterKeys {
             enabled: true,
             node_id: index as u32 + 1,
@@ -121,24 +126,24 @@ impl Machine {
             replicator_addr: format!("{host}:8087"),
             database_grpc_addr: format!("{host}:8088"),
             replicator_grpc_addr: format!("{host}:8089"),
-            socket_dir: under("run"),
-            replicator_dir: under("replicator"),
+            socket_dir: path_in_home("run"),
+            replicator_dir: path_in_home("replicator"),
             heartbeat_interval_secs: 1,
             anti_entropy_interval_secs: 1,
             secret: "s3cret".into(),
             ..ClusterKeys::default()
         };
-        let mut model = Model::new(index as u32 + 1);
-        let clock = Arc::new(Clock::default());
+        let mut model = DatabaseModel::new(index as u32 + 1);
+        let clock = Arc::new(SkewedClock::default());
         model.clock = DatabaseClock::new(clock.clone());
-        model.clock.is_stubborn = lie == Lie::Clocks;
-        model.witness = Some(told.witness.clone());
-        model.forgets = lie == Lie::Watermarks;
-        model.disk.lock().points.law = match lie {
-            Lie::Deletes => Law::DeletesTakeAll,
-            Lie::Purges => Law::ForgetsDeletes,
-            Lie::Ties => Law::LastOfEqualWins,
-            _ => Law::NewestWins,
+        model.clock.ignores_cluster_time = bug == InjectedBug::Clocks;
+        model.observer = Some(history.observer.clone());
+        model.drops_writes = bug == InjectedBug::Watermarks;
+        model.disk.lock().points.rule = match bug {
+            InjectedBug::Deletes => ConflictRule::DeleteRemovesNewer,
+            InjectedBug::Purges => ConflictRule::PurgesImmediately,
+            InjectedBug::Ties => ConflictRule::LastArrivalWinsTies,
+            _ => ConflictRule::NewestWins,
         };
         Self {
             config: Config {
@@ -146,33 +151,35 @@ impl Machine {
                 ..Config::default()
             },
             model,
-            hints: Arc::new(Hints::new(lie)),
+            hints: Arc::new(SimulatedHintStore::new(bug)),
             clock,
-            raft: Arc::new(RaftLog::new(lie)),
-            keeps_identity: lie == Lie::Identity,
-            dice: Arc::new(Dice::new(seed * 100 + index as u64 + 1)),
-            told: told.clone(),
+            raft: Arc::new(SimulatedRaftDisk::new(bug)),
+            keeps_identity: bug == InjectedBug::Identity,
+            rng: Arc::new(SeededRng::new(seed * 100 + index as u64 + 1)),
+            history: history.clone(),
         }
     }
 
     /// Replaces disks while the processes are down.
-    pub fn lose(&self, loss: Loss, others: &[Machine]) {
-        if loss != Loss::Replicator {
-            let log = self.model.log_id();
-            let has = |one: &Value| {
-                let mut others = others.iter().map(|other| other.model.stored(log));
-                others.any(|stored| stored.contains(&one.position))
+    pub fn lose_disks(&self, loss: DiskLoss, others: &[Machine]) {
+        if loss != DiskLoss::Replicator {
+            let wal_id = self.model.wal_id();
+            let is_replicated = |write: &AcknowledgedWrite| {
+                let mut others = others
+                    .iter()
+                    .map(|other| other.model.stored_positions(wal_id));
+                others.any(|stored| stored.contains(&write.position))
             };
-            let mut written = self.told.written.lock();
-            let own = written.iter_mut();
-            for one in own.filter(|one| one.node == self.model.node_id) {
-                one.may_be_lost |= !has(one);
+            let mut writes = self.history.writes.lock();
+            let all_writes = writes.iter_mut();
+            for write in all_writes.filter(|write| write.node == self.model.node_id) {
+                write.may_be_lost |= !is_replicated(write);
             }
-            self.model.lose();
+            self.model.lose_disks();
         }
-        if loss != Loss::Database {
-            self.hints.lose();
-            self.raft.lose();
+        if loss != DiskLoss::Database {
+            self.hints.wipe();
+            self.raft.wipe();
             let directory = PathBuf::from(&self.config.cluster.replicator_dir);
             if directory.exists() && !self.keeps_identity {
                 std::fs::remove_dir_all(directory).unwrap();
@@ -182,38 +189,39 @@ impl Machine {
 
     /// Runs both processes and a client until they are killed.
     pub async fn run(self) -> turmoil::Result {
-        let _database = ModelDatabase::start(&self.config, self.model.clone(), &Simulated).await;
+        let _database =
+            ModelServer::start(&self.config, self.model.clone(), &SimulatedSockets).await;
         loop {
-            self.told.clocks.note_start();
+            self.history.clocks.record_start();
             self.raft.restart();
             let environment = Environment {
                 hints: self.hints.clone(),
                 raft: self.raft.clone(),
-                random: self.dice.clone(),
-                wall: self.clock.clone(),
-                sockets: Arc::new(Simulated),
+                random: self.rng.clone(),
+                clock: self.clock.clone(),
+                sockets: Arc::new(SimulatedSockets),
             };
             let app = App::start(self.config.clone(), environment).await?;
             tokio::select! {
-                reason = app.fatal() => return Err(reason.into()),
+                reason = app.wait_for_fatal_error() => return Err(reason.into()),
                 // The process restarts.
-                () = app.outdated() => {}
-                () = self.work(&app.node) => {}
+                () = app.wait_until_outdated() => {}
+                () = self.run_client(&app.node) => {}
             }
             app.kill().await;
         }
     }
 
-    async fn work(&self, node: &Arc<Node>) {
+    async fn run_client(&self, node: &Arc<Node>) {
         loop {
-            let pause = Duration::from_millis(self.dice.below(300));
-            tokio::time::sleep(pause).await;
-            self.obey(node).await;
-            if self.told.is_over.load(Ordering::Relaxed) {
+            let delay = Duration::from_millis(self.rng.below(300));
+            tokio::time::sleep(delay).await;
+            self.run_operator_command(node).await;
+            if self.history.is_stopped.load(Ordering::Relaxed) {
                 continue;
             }
-            match self.dice.below(12) {
-                0 => self.create(node).await,
+            match self.rng.below(12) {
+                0 => self.create_database(node).await,
                 1 => self.delete(node).await,
                 // Like a database whose points are in files.
                 2 => self.model.truncate(self.model.acknowledged()),
@@ -223,14 +231,15 @@ impl Machine {
     }
 
     /// Carries out the operator's command on any node except the one that it concerns.
-    async fn obey(&self, node: &Arc<Node>) {
-        let mut wanted = self.told.order.lock().clone();
-        let Some(order) = wanted.take_if(|order| order.index + 1 != self.model.node_id as usize)
+    async fn run_operator_command(&self, node: &Arc<Node>) {
+        let mut pending = self.history.command.lock().clone();
+        let Some(command) =
+            pending.take_if(|command| command.index + 1 != self.model.node_id as usize)
         else {
             return;
         };
-        let (node_id, cluster_addr) = (order.index as u32 + 1, address(order.index));
-        let request = match order.is_removal {
+        let (node_id, cluster_addr) = (command.index as u32 + 1, address(command.index));
+        let request = match command.is_removal {
             true => ChangeMembersRequest {
                 change: Some(change_members_request::Change::Remove(node_id)),
                 remove_addr: cluster_addr,
@@ -244,47 +253,47 @@ impl Machine {
             },
         };
         if change_members(node, request).await.is_ok() {
-            let mut wanted = self.told.order.lock();
+            let mut pending = self.history.command.lock();
             // Another node may have done it first.
-            wanted.take_if(|now| now.is_removal == order.is_removal);
+            pending.take_if(|current| current.is_removal == command.is_removal);
         }
     }
 
     fn write(&self) {
-        if !self.model.clock.knows_time() {
+        if !self.model.clock.is_time_known() {
             // Cluster time is not known yet, shortly after a start.
             return;
         }
-        let place = || Place {
-            series: self.dice.below(SERIES) as u8,
-            hour: self.dice.below(HOURS) as u8,
-            field: self.dice.below(FIELDS) as u8,
+        let random_key = || PointKey {
+            series: self.rng.below(SERIES) as u8,
+            hour: self.rng.below(HOURS) as u8,
+            field: self.rng.below(FIELDS) as u8,
         };
-        let count = 1 + self.dice.below(5);
-        let mut points: Vec<(Place, u64)> = (0..count)
-            .map(|_| (place(), self.dice.below(1000)))
+        let count = 1 + self.rng.below(5);
+        let mut points: Vec<(PointKey, u64)> = (0..count)
+            .map(|_| (random_key(), self.rng.below(1000)))
             .collect();
         // A batch has only one value per key.
         points.sort_unstable();
-        points.dedup_by_key(|(place, _)| *place);
-        let (position, written) = self.model.write_points(&points);
-        for (_, written) in &written {
-            self.told.clocks.check(self.model.node_id, written.version);
+        points.dedup_by_key(|(key, _)| *key);
+        let (position, values) = self.model.write_points(&points);
+        for (_, value) in &values {
+            self.history.clocks.check(self.model.node_id, value.version);
         }
-        let told = written.into_iter().map(|(place, written)| Value {
+        let writes = values.into_iter().map(|(key, value)| AcknowledgedWrite {
             node: self.model.node_id,
             position,
-            place,
-            written,
+            key,
+            value,
             may_be_lost: false,
         });
-        self.told.written.lock().extend(told);
+        self.history.writes.lock().extend(writes);
     }
 
     async fn propose(&self, node: &Arc<Node>, kind: Kind) -> bool {
         let request = ProposeRequest {
             request_id: propose::new_request_id(node).into(),
-            version: self.model.draw(),
+            version: self.model.next_version(),
             change: Some(Change {
                 pins: Vec::new(),
                 kind: Some(kind),
@@ -294,20 +303,20 @@ impl Machine {
         propose::propose(node, request).await.is_ok()
     }
 
-    async fn create(&self, node: &Arc<Node>) {
-        let number = self.told.tries.fetch_add(1, Ordering::Relaxed);
+    async fn create_database(&self, node: &Arc<Node>) {
+        let number = self.history.attempts.fetch_add(1, Ordering::Relaxed);
         let name = format!("d{number}");
         let kind = Kind::CreateDatabase(CreateDatabase {
             name: name.clone(),
             policy: None,
         });
         if self.propose(node, kind).await {
-            self.told.changes.lock().insert(name);
+            self.history.changes.lock().insert(name);
         }
     }
 
     async fn delete(&self, node: &Arc<Node>) {
-        let series = self.dice.below(SERIES).to_string();
+        let series = self.rng.below(SERIES).to_string();
         let kind = Kind::Delete(Delete {
             database: "db".into(),
             measurements: Some(delete::Measurements::Measurement(series)),

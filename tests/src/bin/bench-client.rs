@@ -22,19 +22,19 @@ use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
 use serde_json::json;
 
-type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
+type BoxResult<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// The longest time for a response. If it takes longer, the run fails.
-const ANSWER_DEADLINE: Duration = Duration::from_secs(120);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The unit of CPU time in Linux.
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The requests to send, and their target.
-struct Load {
+struct Workload {
     authority: String,
     /// Heads and bodies.
     requests: Vec<(String, Vec<u8>)>,
-    next: AtomicUsize,
+    next_request: AtomicUsize,
 }
 
 fn main() -> ExitCode {
@@ -44,13 +44,13 @@ fn main() -> ExitCode {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(_closed)) => ExitCode::FAILURE,
         Err(error) => {
-            let _unheard = writeln!(std::io::stderr(), "bench-client: {error}");
+            let _ignored = writeln!(std::io::stderr(), "bench-client: {error}");
             ExitCode::FAILURE
         }
     }
 }
 
-fn run(arguments: &[String]) -> Outcome<String> {
+fn run(arguments: &[String]) -> BoxResult<String> {
     let [url, file, connections, count, rest @ ..] = arguments else {
         return Err(
             "usage: bench-client URL FILE|- CONNECTIONS LINES|REQUESTS [gzip|paths]".into(),
@@ -88,15 +88,15 @@ fn run(arguments: &[String]) -> Outcome<String> {
             };
             str::from_utf8(&text)?.lines().map(get).collect()
         }
-        word => {
-            let gzip = word == Some("gzip");
+        mode => {
+            let gzip = mode == Some("gzip");
             let header = if gzip {
                 "Content-Encoding: gzip\r\n"
             } else {
                 ""
             };
             let post = |body| request(&format!("POST /{path}"), header, body);
-            bodies_of(&text, count, gzip)?
+            split_into_bodies(&text, count, gzip)?
                 .into_iter()
                 .map(post)
                 .collect()
@@ -104,40 +104,40 @@ fn run(arguments: &[String]) -> Outcome<String> {
     };
     drop(text);
     let bytes: usize = requests.iter().map(|(_, body)| body.len()).sum();
-    let load = Load {
+    let load = Workload {
         authority: authority.to_string(),
         requests,
-        next: AtomicUsize::new(0),
+        next_request: AtomicUsize::new(0),
     };
-    let (seconds, cpu, mut waits) = send_all(&load, connections)?;
-    waits.sort_unstable();
-    let wait_ms = |part: f64| {
-        let place = (waits.len().saturating_sub(1)) as f64 * part;
-        waits
-            .get(place as usize)
-            .map(|wait| wait.as_secs_f64() * 1e3)
+    let (seconds, cpu, mut latencies) = send_all(&load, connections)?;
+    latencies.sort_unstable();
+    let latency_ms = |quantile: f64| {
+        let index = (latencies.len().saturating_sub(1)) as f64 * quantile;
+        latencies
+            .get(index as usize)
+            .map(|latency| latency.as_secs_f64() * 1e3)
     };
     let report = json!({
         "seconds": seconds,
         "requests": load.requests.len(),
         "lines": lines,
         "bytes": bytes,
-        "p50_ms": wait_ms(0.5),
-        "p99_ms": wait_ms(0.99),
+        "p50_ms": latency_ms(0.5),
+        "p99_ms": latency_ms(0.99),
         "client_cpu_seconds": cpu,
     });
     Ok(report.to_string())
 }
 
 /// Splits the text into bodies of `lines` lines.
-fn bodies_of(text: &[u8], lines: usize, gzip: bool) -> Outcome<Vec<Vec<u8>>> {
+fn split_into_bodies(text: &[u8], lines: usize, gzip: bool) -> BoxResult<Vec<Vec<u8>>> {
     let mut bodies = Vec::new();
     let mut rest = text;
     while !rest.is_empty() {
-        let mut ends = rest.iter().enumerate().filter(|(_, byte)| **byte == b'\n');
-        let end = ends
+        let mut newlines = rest.iter().enumerate().filter(|(_, byte)| **byte == b'\n');
+        let end = newlines
             .nth(lines.max(1) - 1)
-            .map_or(rest.len(), |(at, _)| at + 1);
+            .map_or(rest.len(), |(offset, _)| offset + 1);
         let (body, tail) = rest.split_at(end);
         rest = tail;
         bodies.push(if gzip {
@@ -152,52 +152,64 @@ fn bodies_of(text: &[u8], lines: usize, gzip: bool) -> Outcome<Vec<Vec<u8>>> {
 }
 
 /// Sends all bodies. Returns the elapsed seconds, the client's CPU seconds and the latency of each response.
-fn send_all(load: &Load, connections: usize) -> Outcome<(f64, f64, Vec<Duration>)> {
-    let waits = Mutex::new(Vec::with_capacity(load.requests.len()));
-    let failed: Mutex<Option<Box<dyn Error + Send + Sync>>> = Mutex::new(None);
+fn send_all(load: &Workload, connections: usize) -> BoxResult<(f64, f64, Vec<Duration>)> {
+    let latencies = Mutex::new(Vec::with_capacity(load.requests.len()));
+    let failure: Mutex<Option<Box<dyn Error + Send + Sync>>> = Mutex::new(None);
     let ready = Barrier::new(connections + 1);
     let mut streams = Vec::new();
     for _ in 0..connections {
         let stream = TcpStream::connect(&load.authority)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(ANSWER_DEADLINE))?;
-        stream.set_write_timeout(Some(ANSWER_DEADLINE))?;
+        stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
+        stream.set_write_timeout(Some(RESPONSE_TIMEOUT))?;
         streams.push(stream);
     }
-    let before = cpu_seconds()?;
-    let began = std::thread::scope(|scope| {
+    let cpu_before = cpu_seconds()?;
+    let start = std::thread::scope(|scope| {
         for stream in streams {
             scope.spawn(|| {
                 ready.wait();
-                let mut own = Vec::new();
-                if let Err(error) = send_some(load, stream, &mut own) {
-                    *failed.lock().unwrap_or_else(|lock| lock.into_inner()) = Some(error);
+                let mut thread_latencies = Vec::new();
+                if let Err(error) = send_on_connection(load, stream, &mut thread_latencies) {
+                    *failure.lock().unwrap_or_else(|lock| lock.into_inner()) = Some(error);
                 }
-                let mut all = waits.lock().unwrap_or_else(|lock| lock.into_inner());
-                all.extend(own);
+                let mut all_latencies = latencies.lock().unwrap_or_else(|lock| lock.into_inner());
+                all_latencies.extend(thread_latencies);
             });
         }
         ready.wait();
         Instant::now()
     });
-    let seconds = began.elapsed().as_secs_f64();
-    let cpu = cpu_seconds()? - before;
-    match failed.into_inner().unwrap_or_else(|lock| lock.into_inner()) {
+    let seconds = start.elapsed().as_secs_f64();
+    let cpu = cpu_seconds()? - cpu_before;
+    match failure
+        .into_inner()
+        .unwrap_or_else(|lock| lock.into_inner())
+    {
         Some(error) => Err(error),
         None => Ok((
             seconds,
             cpu,
-            waits.into_inner().unwrap_or_else(|lock| lock.into_inner()),
+            latencies
+                .into_inner()
+                .unwrap_or_else(|lock| lock.into_inner()),
         )),
     }
 }
 
 /// Sends bodies over one connection until none are left.
-fn send_some(load: &Load, stream: TcpStream, waits: &mut Vec<Duration>) -> Outcome<()> {
+fn send_on_connection(
+    load: &Workload,
+    stream: TcpStream,
+    latencies: &mut Vec<Duration>,
+) -> BoxResult<()> {
     let mut reader = BufReader::new(stream.try_clone()?);
     let mut writer = stream;
-    while let Some((head, body)) = load.requests.get(load.next.fetch_add(1, Ordering::Relaxed)) {
-        let began = Instant::now();
+    while let Some((head, body)) = load
+        .requests
+        .get(load.next_request.fetch_add(1, Ordering::Relaxed))
+    {
+        let start = Instant::now();
         // Small requests leave in one segment, like those of real clients.
         let sent = writer.write_vectored(&[IoSlice::new(head.as_bytes()), IoSlice::new(body)])?;
         if sent < head.len() {
@@ -206,14 +218,14 @@ fn send_some(load: &Load, stream: TcpStream, waits: &mut Vec<Duration>) -> Outco
         } else {
             writer.write_all(&body[sent - head.len()..])?;
         }
-        read_answer(&mut reader)?;
-        waits.push(began.elapsed());
+        read_response(&mut reader)?;
+        latencies.push(start.elapsed());
     }
     Ok(())
 }
 
 /// Reads a whole response; fails unless its status is 2xx.
-fn read_answer(reader: &mut BufReader<TcpStream>) -> Outcome<()> {
+fn read_response(reader: &mut BufReader<TcpStream>) -> BoxResult<()> {
     let mut line = String::new();
     let mut status = String::new();
     let (mut length, mut is_chunked, mut is_gzip) = (0, false, false);
@@ -258,7 +270,7 @@ fn read_answer(reader: &mut BufReader<TcpStream>) -> Outcome<()> {
 }
 
 /// Reads a chunked body, which InfluxDB uses for query results.
-fn read_chunks(reader: &mut impl BufRead) -> Outcome<Vec<u8>> {
+fn read_chunks(reader: &mut impl BufRead) -> BoxResult<Vec<u8>> {
     let (mut body, mut line) = (Vec::new(), String::new());
     loop {
         line.clear();
@@ -277,7 +289,7 @@ fn read_chunks(reader: &mut impl BufRead) -> Outcome<Vec<u8>> {
 }
 
 /// The user and system CPU time of this process.
-fn cpu_seconds() -> Outcome<f64> {
+fn cpu_seconds() -> BoxResult<f64> {
     let stat = fs::read_to_string("/proc/self/stat")?;
     // The program name comes first. It may contain anything, so the last parenthesis marks its end.
     let fields = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
@@ -291,16 +303,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_make_a_body_and_leave_what_follows() {
-        let mut sent: &[u8] = b"3\r\na\nb\r\nA\r\n0123456789\r\n0\r\n\r\nHTTP";
-        assert_eq!(read_chunks(&mut sent).unwrap(), b"a\nb0123456789");
-        assert_eq!(sent, b"HTTP");
+    fn read_chunks_stops_at_end_of_body() {
+        let mut input: &[u8] = b"3\r\na\nb\r\nA\r\n0123456789\r\n0\r\n\r\nHTTP";
+        assert_eq!(read_chunks(&mut input).unwrap(), b"a\nb0123456789");
+        assert_eq!(input, b"HTTP");
     }
 
     #[test]
-    fn bodies_hold_whole_lines_and_all_of_them() {
+    fn bodies_split_at_line_boundaries() {
         let text = b"a 1\nb 2\nc 3\nd 4\ne 5";
-        let bodies = bodies_of(text, 2, false).unwrap();
+        let bodies = split_into_bodies(text, 2, false).unwrap();
         assert_eq!(bodies.concat(), text);
         let lengths: Vec<usize> = bodies.iter().map(Vec::len).collect();
         assert_eq!(lengths, [8, 8, 3]);

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::{SECRET, Services, file, profile_flags};
+use super::{SECRET, Services, compose_file, profile_flags};
 use crate::{dist, tools};
 
 /// A Docker engine with the project's containers, removed on drop.
@@ -16,7 +16,7 @@ pub struct Containers {
 }
 
 fn script(arguments: &[&str]) -> Command {
-    let mut command = Command::new(crate::beside("../scripts/docker"));
+    let mut command = Command::new(crate::tests_path("../scripts/docker"));
     command.args(arguments);
     command
 }
@@ -40,38 +40,38 @@ impl Containers {
             directory: tempfile::tempdir().map_err(|error| error.to_string())?,
             profile: Vec::new(),
         };
-        let started = script(&["start", containers.place()]).output();
+        let started = script(&["start", containers.engine_dir()]).output();
         let started = started.map_err(|error| error.to_string())?;
         if !started.status.success() {
             return Err(String::from_utf8_lossy(&started.stderr).into_owned());
         }
-        dist::add_s3(&dist::make());
-        tools::run(&mut script(&["images", containers.place()]));
+        dist::add_s3(&dist::build());
+        tools::run(&mut script(&["images", containers.engine_dir()]));
         Ok(containers)
     }
 
-    fn place(&self) -> &str {
+    fn engine_dir(&self) -> &str {
         self.directory.path().to_str().expect("a path in UTF-8")
     }
 
     /// Runs a command in the network namespace of the containers.
     fn run(&self, arguments: &[&str]) -> String {
-        let mut command = script(&["run", self.place()]);
+        let mut command = script(&["run", self.engine_dir()]);
         let prometheus = ("PROMETHEUS_IMAGE", "hyperbytedb-prometheus:latest");
         tools::run(command.args(arguments).envs([SECRET, prometheus]))
     }
 
     fn compose(&self, arguments: &[&str]) -> String {
-        let file = file();
+        let file = compose_file();
         let file = file.to_str().expect("a path in UTF-8");
         let profile: Vec<&str> = self.profile.iter().map(String::as_str).collect();
-        let own = ["docker-compose", "-p", "hb", "-f", file];
-        self.run(&[&own[..], &profile, arguments].concat())
+        let prefix = ["docker-compose", "-p", "hb", "-f", file];
+        self.run(&[&prefix[..], &profile, arguments].concat())
     }
 
-    fn network(&self, what: &str, more: &[&str], service: &str) {
-        let (own, container) = (["docker", "network", what], container(service));
-        self.run(&[&own[..], more, &["hb_default", &container]].concat());
+    fn network(&self, action: &str, flags: &[&str], service: &str) {
+        let (prefix, container) = (["docker", "network", action], container(service));
+        self.run(&[&prefix[..], flags, &["hb_default", &container]].concat());
     }
 
     /// The output of `docker inspect` for a service's container.
@@ -80,9 +80,9 @@ impl Containers {
     /// When there is no such container.
     #[must_use]
     pub fn inspect(&self, service: &str) -> Value {
-        let told = self.run(&["docker", "inspect", &container(service)]);
-        let mut told: Value = serde_json::from_str(&told).expect("JSON");
-        told[0].take()
+        let output = self.run(&["docker", "inspect", &container(service)]);
+        let mut output: Value = serde_json::from_str(&output).expect("JSON");
+        output[0].take()
     }
 
     /// The size of an image in MB.
@@ -91,8 +91,8 @@ impl Containers {
     /// When the image does not exist.
     #[must_use]
     pub fn image_size(&self, image: &str) -> u64 {
-        let own = ["docker", "image", "inspect", "--format", "{{.Size}}", image];
-        let size = self.run(&own).trim().parse::<u64>();
+        let arguments = ["docker", "image", "inspect", "--format", "{{.Size}}", image];
+        let size = self.run(&arguments).trim().parse::<u64>();
         size.expect("a number") / 1_000_000
     }
 
@@ -115,7 +115,7 @@ fn container(service: &str) -> String {
 }
 
 impl Services for Containers {
-    fn begin(&mut self, profile: &str) {
+    fn reset(&mut self, profile: &str) {
         self.compose(&["down", "--volumes"]);
         self.profile = profile_flags(profile);
     }
@@ -134,12 +134,15 @@ impl Services for Containers {
 
     fn stop(&mut self) {
         self.compose(&["stop"]);
-        let all = self.run(&["docker", "ps", "--all", "--quiet"]);
-        let all: Vec<&str> = all.lines().collect();
+        let container_ids = self.run(&["docker", "ps", "--all", "--quiet"]);
+        let container_ids: Vec<&str> = container_ids.lines().collect();
         let format = "{{.Name}} {{.State.ExitCode}}";
-        let own = ["docker", "inspect", "--format", format];
-        let ended = self.run(&[&own[..], &all].concat());
-        assert!(ended.lines().all(|line| line.ends_with(" 0")), "{ended}");
+        let prefix = ["docker", "inspect", "--format", format];
+        let exit_codes = self.run(&[&prefix[..], &container_ids].concat());
+        assert!(
+            exit_codes.lines().all(|line| line.ends_with(" 0")),
+            "{exit_codes}"
+        );
     }
 
     fn disconnect(&self, service: &str) {
@@ -150,14 +153,20 @@ impl Services for Containers {
         self.network("connect", &["--alias", service], service);
     }
 
-    fn within(&self, service: &str, arguments: &[&str]) -> Command {
-        let mut command = script(&["run", self.place(), "docker", "exec", &container(service)]);
+    fn exec(&self, service: &str, arguments: &[&str]) -> Command {
+        let mut command = script(&[
+            "run",
+            self.engine_dir(),
+            "docker",
+            "exec",
+            &container(service),
+        ]);
         command.args(arguments);
         command
     }
 
     fn curl(&self) -> Command {
-        script(&["run", self.place(), "curl"])
+        script(&["run", self.engine_dir(), "curl"])
     }
 
     fn is_healthy(&self, service: &str) -> bool {
@@ -167,16 +176,16 @@ impl Services for Containers {
 
 impl Drop for Containers {
     fn drop(&mut self) {
-        if std::thread::panicking() && Path::new(self.place()).join("docker.pid").exists() {
+        if std::thread::panicking() && Path::new(self.engine_dir()).join("docker.pid").exists() {
             for name in ["node1", "replicator1"] {
-                let own = ["run", self.place(), "docker", "logs", "--tail", "30"];
-                let log = script(&own).arg(container(name)).output();
+                let arguments = ["run", self.engine_dir(), "docker", "logs", "--tail", "30"];
+                let log = script(&arguments).arg(container(name)).output();
                 eprintln!("{name}: {log:?}");
             }
         }
-        let stopped = script(&["stop", self.place()]).status();
+        let stopped = script(&["stop", self.engine_dir()]).status();
         if !stopped.is_ok_and(|status| status.success()) {
-            eprintln!("the engine in {} is still running", self.place());
+            eprintln!("the engine in {} is still running", self.engine_dir());
         }
     }
 }

@@ -19,17 +19,17 @@ pub struct Image {
 /// When the target does not exist, or contains an unsupported instruction.
 #[must_use]
 pub fn read(target: &str) -> Image {
-    let text = fs::read_to_string(crate::beside("../Dockerfile")).expect("the Dockerfile");
+    let text = fs::read_to_string(crate::tests_path("../Dockerfile")).expect("the Dockerfile");
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let text = lines.collect::<Vec<_>>().join("\n").replace("\\\n", "");
     let mut stages = BTreeMap::<&str, Image>::new();
     let mut name = "";
     for (instruction, rest) in text.lines().filter_map(|line| line.split_once(' ')) {
         if instruction == "FROM" {
-            let (below, own) = rest.split_once(" AS ").expect("a name of each stage");
-            let image = stages.get(below).cloned().unwrap_or_default();
-            stages.insert(own, image);
-            name = own;
+            let (base, stage_name) = rest.split_once(" AS ").expect("a name of each stage");
+            let image = stages.get(base).cloned().unwrap_or_default();
+            stages.insert(stage_name, image);
+            name = stage_name;
         }
         let Some(image) = stages.get_mut(name) else {
             continue;
@@ -55,7 +55,7 @@ pub fn read(target: &str) -> Image {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_target_has_what_it_stands_on() {
+    fn target_inherits_from_base_stage() {
         let image = super::read("hyperbytedb");
         assert_eq!(image.entrypoint, ["hyperbytedb"]);
         assert_eq!(image.command, ["serve"]);

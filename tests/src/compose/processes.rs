@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use serde_json::Value;
 
 use super::image::{self, Image};
-use super::{SECRET, Services, file, profile_flags};
+use super::{SECRET, Services, compose_file, profile_flags};
 use crate::network::Network;
 use crate::node::kill_and_reap;
 use crate::{dist, tools};
@@ -19,7 +19,7 @@ use crate::{dist, tools};
 const USER: u32 = 1500;
 
 /// Mounts an empty overlay over the machine's files, and then the volumes (pairs of source and target, up to `--`).
-const ENTER: &str = r#"
+const ENTER_SCRIPT: &str = r#"
 root=$1
 shift
 mount -t tmpfs -o mode=755 tmpfs "$root"
@@ -56,9 +56,12 @@ pub struct Processes {
 }
 
 /// Parses docker-compose.yml as `docker-compose` does.
-fn resolved(profile: &str) -> Value {
+fn resolve_services(profile: &str) -> Value {
     let mut compose = Command::new("docker-compose");
-    let compose = compose.arg("-f").arg(file()).args(profile_flags(profile));
+    let compose = compose
+        .arg("-f")
+        .arg(compose_file())
+        .args(profile_flags(profile));
     let yaml = tools::run(compose.arg("config").envs([SECRET]));
     // The YAML parser of `docker-compose` itself.
     let to_json = "import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.argv[1])))";
@@ -67,7 +70,7 @@ fn resolved(profile: &str) -> Value {
     document["services"].take()
 }
 
-fn words(value: &Value) -> Vec<String> {
+fn string_list(value: &Value) -> Vec<String> {
     let words = value.as_array().into_iter().flatten();
     words
         .filter_map(|word| Some(word.as_str()?.to_string()))
@@ -86,11 +89,11 @@ impl Processes {
             tools::cannot_run(test, &reason);
             return None;
         }
-        let services = resolved("");
+        let services = resolve_services("");
         let names = services.as_object().expect("services").keys().cloned();
         let names: Vec<String> = names.collect();
         let network = Network::new(test, names.len())?;
-        dist::add_s3(&dist::make());
+        dist::add_s3(&dist::build());
         Some(Self {
             running: BTreeMap::new(),
             network,
@@ -107,12 +110,12 @@ impl Processes {
 
     /// A directory or file that belongs to the processes and outlives them.
     fn volume(&self, name: &str) -> PathBuf {
-        let place = self.directory.path().join("volumes").join(name);
-        if !place.exists() {
-            fs::create_dir_all(&place).expect("a volume");
-            chown(&place, Some(USER), Some(USER)).expect("its owner");
+        let path = self.directory.path().join("volumes").join(name);
+        if !path.exists() {
+            fs::create_dir_all(&path).expect("a volume");
+            chown(&path, Some(USER), Some(USER)).expect("its owner");
         }
-        place
+        path
     }
 
     fn image(&self, service: &str) -> Image {
@@ -123,8 +126,8 @@ impl Processes {
     /// `env` with all variables of a service, in its working directory.
     fn environment(&self, service: &str) -> Vec<String> {
         let mut image = self.image(service);
-        let given = self.services[service]["environment"].as_object();
-        for (name, value) in given.into_iter().flatten() {
+        let service_env = self.services[service]["environment"].as_object();
+        for (name, value) in service_env.into_iter().flatten() {
             let value = value
                 .as_str()
                 .map_or_else(|| value.to_string(), str::to_string);
@@ -136,30 +139,35 @@ impl Processes {
         };
         let path =
             "PATH=/usr/lib/hyperbytedb:/usr/lib/hyperbytedb/s3/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-        let own = ["env", "--ignore-environment", "--chdir", directory, path];
-        let given = image
+        let prefix = ["env", "--ignore-environment", "--chdir", directory, path];
+        let assignments = image
             .variables
             .iter()
             .map(|(name, value)| format!("{name}={value}"));
-        own.map(str::to_string).into_iter().chain(given).collect()
+        prefix
+            .map(str::to_string)
+            .into_iter()
+            .chain(assignments)
+            .collect()
     }
 
     /// Pairs of source and target for each mount.
     fn mounts(&self, service: &str) -> Vec<String> {
-        let own = |place: PathBuf, at: &str| [place.display().to_string(), at.to_string()];
+        let mount =
+            |source: PathBuf, target: &str| [source.display().to_string(), target.to_string()];
         let hosts = self.directory.path().join("hosts");
-        let programs = crate::beside("../dist").canonicalize().expect("dist/");
+        let programs = crate::tests_path("../dist").canonicalize().expect("dist/");
         let mut mounts = [
-            own(hosts, "/etc/hosts"),
-            own(programs, "/usr/lib/hyperbytedb"),
+            mount(hosts, "/etc/hosts"),
+            mount(programs, "/usr/lib/hyperbytedb"),
         ]
         .concat();
         // The directories that the image itself contains.
-        mounts.extend(own(
+        mounts.extend(mount(
             self.volume(&format!("of-{service}")),
             "/var/lib/hyperbytedb",
         ));
-        for volume in words(&self.services[service]["volumes"]) {
+        for volume in string_list(&self.services[service]["volumes"]) {
             let mut parts = volume.split(':');
             let (from, to) = (
                 parts.next().unwrap_or_default(),
@@ -169,16 +177,16 @@ impl Processes {
                 true => PathBuf::from(from),
                 false => self.volume(from),
             };
-            mounts.extend(own(from, to));
+            mounts.extend(mount(from, to));
         }
         mounts
     }
 
     fn spawn(&self, service: &str) -> Child {
-        let (image, given) = (self.image(service), &self.services[service]);
-        let or = |given: &Value, image: Vec<String>| match given.is_null() {
-            true => image,
-            false => words(given),
+        let (image, definition) = (self.image(service), &self.services[service]);
+        let or_default = |value: &Value, default: Vec<String>| match value.is_null() {
+            true => default,
+            false => string_list(value),
         };
         let root = self.directory.path().join(service);
         fs::create_dir_all(&root).expect("a directory");
@@ -192,13 +200,13 @@ impl Processes {
         let mut command = Command::new(&launcher[0]);
         command
             .args(&launcher[1..])
-            .args(["sh", "-euc", ENTER, "sh"])
+            .args(["sh", "-euc", ENTER_SCRIPT, "sh"])
             .arg(root)
             .args(self.mounts(service))
             .arg("--")
             .args(self.environment(service))
-            .args(or(&given["entrypoint"], image.entrypoint))
-            .args(or(&given["command"], image.command))
+            .args(or_default(&definition["entrypoint"], image.entrypoint))
+            .args(or_default(&definition["command"], image.command))
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("the log again"))
             .stderr(log);
@@ -217,7 +225,7 @@ impl Processes {
     }
 
     /// Stops a service. Returns whether it exited successfully.
-    fn end(&mut self, service: &str) -> bool {
+    fn terminate(&mut self, service: &str) -> bool {
         let Some(mut child) = self.running.remove(service) else {
             return true;
         };
@@ -227,10 +235,10 @@ impl Processes {
 }
 
 impl Services for Processes {
-    fn begin(&mut self, profile: &str) {
+    fn reset(&mut self, profile: &str) {
         self.kill_all();
         let _absent = fs::remove_dir_all(self.directory.path().join("volumes"));
-        self.services = resolved(profile);
+        self.services = resolve_services(profile);
         let hosts = self.names.iter().enumerate();
         let hosts = hosts.map(|(host, name)| format!("{} {name}\n", self.network.address(host)));
         let hosts = format!("127.0.0.1 localhost\n{}", hosts.collect::<String>());
@@ -238,12 +246,13 @@ impl Services for Processes {
     }
 
     fn start(&mut self, services: &[&str]) {
-        let once = |service: &&str| self.services[*service]["restart"] == "no";
-        let (once, others): (Vec<&str>, Vec<&str>) = services.iter().partition(|name| once(name));
+        let is_one_shot = |service: &&str| self.services[*service]["restart"] == "no";
+        let (one_shot, others): (Vec<&str>, Vec<&str>) =
+            services.iter().partition(|name| is_one_shot(name));
         // Docker would restart the other services until these are done. Here, the others wait for them.
-        for service in once {
-            let ended = self.spawn(service).wait().expect("a process");
-            assert!(ended.success(), "{service}: {ended}");
+        for service in one_shot {
+            let status = self.spawn(service).wait().expect("a process");
+            assert!(status.success(), "{service}: {status}");
         }
         for service in others {
             self.start_one(service);
@@ -251,7 +260,10 @@ impl Services for Processes {
     }
 
     fn restart(&mut self, service: &str) {
-        assert!(self.end(service), "{service} did not exit successfully");
+        assert!(
+            self.terminate(service),
+            "{service} did not exit successfully"
+        );
         self.start_one(service);
     }
 
@@ -263,19 +275,19 @@ impl Services for Processes {
     fn stop(&mut self) {
         let names: Vec<String> = self.running.keys().cloned().collect();
         for name in names {
-            assert!(self.end(&name), "{name} did not exit successfully");
+            assert!(self.terminate(&name), "{name} did not exit successfully");
         }
     }
 
     fn disconnect(&self, service: &str) {
-        self.network.cut_off(self.host(service));
+        self.network.isolate(self.host(service));
     }
 
     fn connect(&self, _service: &str) {
         self.network.heal();
     }
 
-    fn within(&self, service: &str, arguments: &[&str]) -> Command {
+    fn exec(&self, service: &str, arguments: &[&str]) -> Command {
         let process = self.running[service].id().to_string();
         let user = USER.to_string();
         let mut command = Command::new("nsenter");
@@ -290,7 +302,7 @@ impl Services for Processes {
     fn curl(&self) -> Command {
         let mut command = Command::new("curl");
         for (host, name) in self.names.iter().enumerate() {
-            for port in words(&self.services[name]["ports"]) {
+            for port in string_list(&self.services[name]["ports"]) {
                 let port = port.trim_end_matches("/tcp");
                 let mut parts = port.rsplit(':');
                 let (inner, outer) = (parts.next().unwrap_or_default(), parts.next());
@@ -303,7 +315,7 @@ impl Services for Processes {
     }
 
     fn is_healthy(&self, service: &str) -> bool {
-        let health = self.within(service, &["hyperbytedb", "health"]).output();
+        let health = self.exec(service, &["hyperbytedb", "health"]).output();
         health.is_ok_and(|health| health.status.success())
     }
 }
@@ -315,8 +327,8 @@ impl Drop for Processes {
                 let log = self.directory.path().join(name).with_extension("log");
                 let log = fs::read_to_string(log).unwrap_or_default();
                 let lines: Vec<&str> = log.lines().collect();
-                let last = lines.len().saturating_sub(10);
-                eprintln!("{name}:\n{}", lines[last..].join("\n"));
+                let tail_start = lines.len().saturating_sub(10);
+                eprintln!("{name}:\n{}", lines[tail_start..].join("\n"));
             }
         }
         self.kill_all();

@@ -7,9 +7,9 @@ use crate::setting;
 
 /// SplitMix64: small, and good enough to choose times and sizes.
 #[derive(Debug, Clone)]
-pub struct Random(u64);
+pub struct SplitMixRng(u64);
 
-impl Random {
+impl SplitMixRng {
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(seed)
@@ -34,7 +34,7 @@ impl Random {
         self.below_u64(count as u64) as usize
     }
 
-    /// Like [`Random::below`].
+    /// Like [`SplitMixRng::below`].
     pub fn below_u64(&mut self, count: u64) -> u64 {
         self.next_u64() % count.max(1)
     }
@@ -58,7 +58,9 @@ const SEED_VARIABLES: [&str; 6] = [
 ];
 
 fn given_seed() -> Option<u64> {
-    SEED_VARIABLES.into_iter().find_map(setting::given)
+    SEED_VARIABLES
+        .into_iter()
+        .find_map(setting::optional_number)
 }
 
 /// The seed in `TEST_SEED`, or the default. It is always printed, so that a failure can be reproduced.
@@ -81,6 +83,6 @@ pub fn seed() -> u64 {
 pub fn seeds(count_variable: &str, default_count: u64) -> Range<u64> {
     match given_seed() {
         Some(seed) => seed..seed + 1,
-        None => 0..setting::number(count_variable, default_count),
+        None => 0..setting::env_number(count_variable, default_count),
     }
 }

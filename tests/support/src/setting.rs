@@ -2,7 +2,7 @@
 
 /// The number in an environment variable, if it is set.
 #[must_use]
-pub fn given(variable: &str) -> Option<u64> {
+pub fn optional_number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
     let number = text.parse();
     Some(number.unwrap_or_else(|_| panic!("{variable}={text} is not a number")))
@@ -10,6 +10,6 @@ pub fn given(variable: &str) -> Option<u64> {
 
 /// The number in an environment variable, or the default.
 #[must_use]
-pub fn number(variable: &str, otherwise: u64) -> u64 {
-    given(variable).unwrap_or(otherwise)
+pub fn env_number(variable: &str, default: u64) -> u64 {
+    optional_number(variable).unwrap_or(default)
 }

@@ -4,8 +4,13 @@ use process_tests::{Client, Sandbox};
 use serde_json::{Value, json};
 
 /// Returns the numbers of cast, rounded, changed and hidden values.
-fn alter(client: &Client, to: &str) -> Value {
-    json!(client.rows("d", &format!("ALTER MEASUREMENT m ALTER FIELD v TYPE {to}"))[0])
+fn alter(client: &Client, new_type: &str) -> Value {
+    json!(
+        client.rows(
+            "d",
+            &format!("ALTER MEASUREMENT m ALTER FIELD v TYPE {new_type}")
+        )[0]
+    )
 }
 
 fn check(executor: &str) {
@@ -18,12 +23,12 @@ fn check(executor: &str) {
     );
     node.stop();
     node = sandbox.start();
-    let refusal = node
+    let error = node
         .client()
-        .refusal("d", "ALTER MEASUREMENT m ALTER FIELD v TYPE float");
+        .query_error("d", "ALTER MEASUREMENT m ALTER FIELD v TYPE float");
     assert!(
-        refusal.contains("\"n/a\" (1970-01-01T00:00:00.000000003Z h=a)"),
-        "{refusal}"
+        error.contains("\"n/a\" (1970-01-01T00:00:00.000000003Z h=a)"),
+        "{error}"
     );
     assert_eq!(alter(node.client(), "float FORCE"), json!([3, 0, 0, 1]));
     assert_eq!(
@@ -31,7 +36,7 @@ fn check(executor: &str) {
         json!([[0, 2]])
     );
     node.client().write("d", "m,h=a v=7.5 2");
-    for merges in [false, true] {
+    for compact in [false, true] {
         node.kill();
         node = sandbox.start();
         let command = |arguments: &[&str]| {
@@ -43,7 +48,7 @@ fn check(executor: &str) {
             assert!(output.status.success(), "{output:?}");
             String::from_utf8(output.stdout).unwrap()
         };
-        if merges {
+        if compact {
             command(&["compact", "--wait"]);
         }
         for (statement, expected) in [
@@ -70,22 +75,22 @@ fn check(executor: &str) {
         );
     }
     alter(node.client(), "string");
-    let texts = json!([[1, "1.5"], [2, "7.5"], [3, "n/a"]]);
-    assert_eq!(json!(node.client().rows("d", "SELECT v FROM m")), texts);
+    let strings = json!([[1, "1.5"], [2, "7.5"], [3, "n/a"]]);
+    assert_eq!(json!(node.client().rows("d", "SELECT v FROM m")), strings);
 }
 
 #[test]
-fn old_values_are_read_in_the_new_type_and_come_back_with_the_old_one() {
+fn alter_field_casts_old_values_reversibly() {
     check("direct");
 }
 
 #[test]
-fn clickhouse_reads_the_same() {
+fn alter_field_casts_old_values_with_clickhouse() {
     check("clickhouse");
 }
 
 #[test]
-fn writes_must_have_the_declared_type_until_the_field_is_dropped() {
+fn declared_type_is_enforced_until_field_is_dropped() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -95,11 +100,8 @@ fn writes_must_have_the_declared_type_until_the_field_is_dropped() {
     for delete in ["DELETE FROM m WHERE time = 1", "DELETE FROM m"] {
         let _deleted = client.query("d", delete);
         // In another shard group, too.
-        let refused = client.try_write("d", "m v=3i").unwrap().text();
-        assert!(
-            refused.contains("already exists as type float"),
-            "{refused}"
-        );
+        let error = client.try_write("d", "m v=3i").unwrap().text();
+        assert!(error.contains("already exists as type float"), "{error}");
     }
     client.run("ALTER MEASUREMENT m ON d DROP FIELD v");
     client.write("d", "m v=3i");

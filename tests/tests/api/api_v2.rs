@@ -5,8 +5,8 @@ use process_tests::{Node, Reply, Sandbox};
 use serde_json::{Value, json};
 
 fn post(node: &Node, target: &str, body: &str) -> Reply {
-    let head = [("Authorization", "Token user:password")];
-    let reply = node.client().send("POST", target, &head, body);
+    let headers = [("Authorization", "Token user:password")];
+    let reply = node.client().send("POST", target, &headers, body);
     reply.unwrap_or_else(|error| panic!("{target}: {error}"))
 }
 
@@ -18,7 +18,7 @@ fn assert_error(reply: &Reply, status: u16, text: &str) {
 }
 
 #[test]
-fn a_write_goes_to_the_bucket_in_its_precision() {
+fn write_honors_bucket_and_precision() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -57,7 +57,7 @@ fn a_write_goes_to_the_bucket_in_its_precision() {
 }
 
 #[test]
-fn errors_of_a_write_are_those_of_version_1_8() {
+fn write_errors_match_influxdb_1_8() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
@@ -110,7 +110,7 @@ fn errors_of_a_write_are_those_of_version_1_8() {
 }
 
 #[test]
-fn flux_is_refused_with_the_way_out() {
+fn flux_rejection_points_to_influxql() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let flux = json!({"query": "from(bucket:\"db\")", "type": "flux"}).to_string();
@@ -133,7 +133,7 @@ fn flux_is_refused_with_the_way_out() {
     assert_eq!(options.header("Access-Control-Allow-Origin"), "http://x");
 }
 
-fn filled() -> (Sandbox, Node) {
+fn populated_node() -> (Sandbox, Node) {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -173,8 +173,8 @@ const BEGIN: &str = "1970-01-01T00:00:00Z";
 const END: &str = "2100-01-01T00:00:00Z";
 
 #[test]
-fn a_delete_takes_what_it_names_and_nothing_else() {
-    let (_sandbox, node) = filled();
+fn delete_removes_only_matching_points() {
+    let (_sandbox, node) = populated_node();
     // The end is exclusive, the start inclusive.
     let reply = delete(
         &node,
@@ -218,8 +218,8 @@ fn a_delete_takes_what_it_names_and_nothing_else() {
 }
 
 #[test]
-fn a_delete_that_is_not_understood_takes_nothing() {
-    let (_sandbox, node) = filled();
+fn delete_with_bad_bucket_or_range_removes_nothing() {
+    let (_sandbox, node) = populated_node();
     for (bucket, start, stop, predicate, status, text) in [
         (
             "nodb",
@@ -264,19 +264,19 @@ fn a_delete_that_is_not_understood_takes_nothing() {
     ] {
         assert_error(&delete(&node, bucket, start, stop, predicate), status, text);
     }
-    nothing_is_gone(&node);
+    assert_nothing_deleted(&node);
 }
 
 /// Checks that every policy still has its points.
-fn nothing_is_gone(node: &Node) {
+fn assert_nothing_deleted(node: &Node) {
     for from in ["autogen.m", "long.m", "autogen.other", "long.other"] {
         assert_eq!(count(node, from), 20, "{from}");
     }
 }
 
 #[test]
-fn a_delete_whose_texts_are_not_understood_takes_nothing() {
-    let (_sandbox, node) = filled();
+fn delete_with_malformed_input_removes_nothing() {
+    let (_sandbox, node) = populated_node();
     for (start, predicate, text) in [
         (
             "yesterday",
@@ -326,12 +326,12 @@ fn a_delete_whose_texts_are_not_understood_takes_nothing() {
         "{}",
         reply.text()
     );
-    nothing_is_gone(&node);
+    assert_nothing_deleted(&node);
 }
 
 #[test]
-fn buckets_are_policies_of_databases() {
-    let (_sandbox, node) = filled();
+fn buckets_list_retention_policies() {
+    let (_sandbox, node) = populated_node();
     node.client().run("CREATE DATABASE second WITH DURATION 7d");
     let names = |parameters: &str| -> Vec<String> {
         let reply = node.client().get(&format!("/api/v2/buckets{parameters}"));
@@ -359,48 +359,56 @@ fn buckets_are_policies_of_databases() {
     assert_eq!(names("?limit=2&after=db/long"), ["second/autogen"]);
     assert_eq!(names("?limit=2&after=second/autogen"), [""; 0]);
     assert_eq!(names("?limit=-1&offset=2"), ["second/autogen"]);
-    let gone = node.client().get("/api/v2/buckets?after=db/gone");
-    assert_eq!(gone.status, 404);
+    let missing = node.client().get("/api/v2/buckets?after=db/gone");
+    assert_eq!(missing.status, 404);
 }
 
 #[test]
-fn buckets_are_created_changed_and_dropped() {
-    let (_sandbox, node) = filled();
+fn buckets_can_be_created_updated_and_dropped() {
+    let (_sandbox, node) = populated_node();
     let send = |method: &str, path: &str, body: Value| {
         let reply = node.client().send(method, path, &[], body.to_string());
         let reply = reply.expect("an answer");
         (reply.status, reply.text())
     };
     let rule = |seconds: u64| json!([{ "everySeconds": seconds }]);
-    let all = "/api/v2/buckets";
-    let year = "/api/v2/buckets/db%2Fyear";
-    let wanted = json!({ "name": "db/year", "retentionRules": rule(31_536_000) });
-    assert_eq!(send("POST", all, wanted.clone()).0, 201);
-    assert_eq!(send("POST", all, wanted).0, 201, "as a second CREATE");
-    let other = json!({ "name": "db/year", "retentionRules": rule(86_400) });
-    assert_eq!(send("POST", all, other).0, 400, "a conflict");
-    let (status, text) = send("POST", all, json!({ "name": "fresh/only" }));
+    let buckets_path = "/api/v2/buckets";
+    let year_path = "/api/v2/buckets/db%2Fyear";
+    let bucket = json!({ "name": "db/year", "retentionRules": rule(31_536_000) });
+    assert_eq!(send("POST", buckets_path, bucket.clone()).0, 201);
+    assert_eq!(
+        send("POST", buckets_path, bucket).0,
+        201,
+        "as a second CREATE"
+    );
+    let conflicting = json!({ "name": "db/year", "retentionRules": rule(86_400) });
+    assert_eq!(send("POST", buckets_path, conflicting).0, 400, "a conflict");
+    let (status, text) = send("POST", buckets_path, json!({ "name": "fresh/only" }));
     assert_eq!(status, 201, "{text}");
     let policies = node.client().rows("fresh", "SHOW RETENTION POLICIES");
     assert_eq!(policies.len(), 1);
     assert_eq!(policies[0][0], json!("only"));
-    assert_eq!(send("POST", all, json!({ "name": "db" })).0, 400);
+    assert_eq!(send("POST", buckets_path, json!({ "name": "db" })).0, 400);
 
-    let (status, text) = send("PATCH", year, json!({ "retentionRules": rule(604_800) }));
+    let (status, text) = send(
+        "PATCH",
+        year_path,
+        json!({ "retentionRules": rule(604_800) }),
+    );
     assert!(status == 200 && text.contains("604800"), "{status} {text}");
     // Without a duration in the request, nothing changes.
-    let (status, text) = send("PATCH", year, json!({ "description": "mine" }));
+    let (status, text) = send("PATCH", year_path, json!({ "description": "mine" }));
     assert!(status == 200 && text.contains("604800"), "{status} {text}");
     let unescaped = node.client().get("/api/v2/buckets/db/year");
     assert_eq!(unescaped.json()["name"], json!("db/year"));
-    assert_eq!(send("DELETE", year, Value::Null).0, 200);
-    assert_eq!(send("DELETE", year, Value::Null).0, 404);
-    assert_eq!(send("PATCH", year, json!({})).0, 404);
-    nothing_is_gone(&node);
+    assert_eq!(send("DELETE", year_path, Value::Null).0, 200);
+    assert_eq!(send("DELETE", year_path, Value::Null).0, 404);
+    assert_eq!(send("PATCH", year_path, json!({})).0, 404);
+    assert_nothing_deleted(&node);
 }
 
 #[test]
-fn ready_tells_since_when() {
+fn ready_reports_start_time_and_uptime() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let reply = node.client().get("/ready");
@@ -421,7 +429,7 @@ fn ready_tells_since_when() {
 
 /// Each request is sent for a database that exists and for one that does not.
 #[test]
-fn no_route_tells_a_user_without_rights_whether_a_database_exists() {
+fn routes_hide_database_existence_from_unauthorized_user() {
     let sandbox = Sandbox::new().with("auth", "enabled", "true");
     let node = sandbox.start();
     node.client()
@@ -430,7 +438,8 @@ fn no_route_tells_a_user_without_rights_whether_a_database_exists() {
                  GRANT+ALL+ON+mine+TO+guest";
     let created = post(&node, &format!("/query?u=root&p=x&{setup}"), "").text();
     assert!(!created.contains("error"), "{created}");
-    let manual = std::fs::read_to_string(process_tests::beside("../docs/http.md")).expect("routes");
+    let manual =
+        std::fs::read_to_string(process_tests::tests_path("../docs/http.md")).expect("routes");
     let mut requests = Vec::new();
     for path in manual.lines().filter_map(|line| line.strip_prefix("## ")) {
         // These differ from one moment to the next.

@@ -4,15 +4,15 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use process_tests::clock::Clock;
-use process_tests::random::{Random, seed_or};
+use process_tests::clock::FakeClock;
+use process_tests::random::{SplitMixRng, seed_or};
 use process_tests::{Client, Sandbox, setting, wait};
 use serde_json::Value;
 
 const HOUR_NS: i64 = 3_600_000_000_000;
 
 /// Hours around a daylight saving change in Rome, and the points in each bucket of a day that starts at eight.
-const CHANGES: &[(&str, &str, i64, [i64; 4])] = &[
+const DST_CHANGES: &[(&str, &str, i64, [i64; 4])] = &[
     (
         "2020-03-26T07:00:00Z",
         "2020-03-30T06:00:00Z",
@@ -48,10 +48,10 @@ const FUNCTIONS: &[&str] = &[
 ];
 
 fn nanos(time: &str) -> i64 {
-    let hours_of = |day: i64, hour: i64| (day * 24 + hour) * HOUR_NS;
+    let to_nanos = |day: i64, hour: i64| (day * 24 + hour) * HOUR_NS;
     match time {
-        "2020-03-26T07:00:00Z" => hours_of(18_347, 7),
-        "2020-10-22T06:00:00Z" => hours_of(18_557, 6),
+        "2020-03-26T07:00:00Z" => to_nanos(18_347, 7),
+        "2020-10-22T06:00:00Z" => to_nanos(18_557, 6),
         other => panic!("{other}"),
     }
 }
@@ -67,7 +67,7 @@ fn counts(rows: &[Vec<Value>]) -> Vec<i64> {
 fn load(client: &Client) {
     client.run("CREATE DATABASE db");
     client.write("db", "a v=1 1585555200000000000");
-    for (from, _, hours, _) in CHANGES {
+    for (from, _, hours, _) in DST_CHANGES {
         let lines: Vec<String> = (0..*hours)
             .map(|hour| format!("m v={hour} {}", nanos(from) + hour * HOUR_NS))
             .collect();
@@ -75,7 +75,7 @@ fn load(client: &Client) {
     }
 }
 
-fn weeks(client: &Client, how: &str) {
+fn check_weekly_buckets(client: &Client, label: &str) {
     let rows = client.rows(
         "db",
         "SELECT count(v) FROM a WHERE time >= '2020-03-22T23:00:00Z' AND \
@@ -85,30 +85,33 @@ fn weeks(client: &Client, how: &str) {
     assert_eq!(
         (times(&rows), counts(&rows)),
         (mondays.to_vec(), vec![0, 1]),
-        "{how}"
+        "{label}"
     );
 }
 
-fn days(client: &Client, how: &str) {
-    for (from, to, hours, in_each) in CHANGES {
-        let of = |select: &str, rest: &str| {
+fn check_daily_buckets(client: &Client, label: &str) {
+    for (from, to, hours, bucket_counts) in DST_CHANGES {
+        let query = |select: &str, clause: &str| {
             let statement = format!(
                 "SELECT {select} FROM m WHERE time >= '{from}' AND time < '{to}' \
-                 GROUP BY time(1d, 8h) {rest} tz('Europe/Rome')"
+                 GROUP BY time(1d, 8h) {clause} tz('Europe/Rome')"
             );
-            (client.rows("db", &statement), format!("{how}: {statement}"))
+            (
+                client.rows("db", &statement),
+                format!("{label}: {statement}"),
+            )
         };
         let mut start = nanos(from);
         let mut starts = Vec::new();
-        for hours in in_each {
+        for hours in bucket_counts {
             starts.push(start);
             start += hours * HOUR_NS;
         }
-        let (rows, what) = of("count(v)", "");
+        let (rows, context) = query("count(v)", "");
         assert_eq!(
             (times(&rows), counts(&rows)),
-            (starts.clone(), in_each.to_vec()),
-            "{what}"
+            (starts.clone(), bucket_counts.to_vec()),
+            "{context}"
         );
         for function in FUNCTIONS {
             for fill in [
@@ -118,16 +121,16 @@ fn days(client: &Client, how: &str) {
                 "fill(previous)",
                 "fill(linear)",
             ] {
-                let (rows, what) = of(function, fill);
-                assert_eq!(times(&rows), starts, "{what}");
+                let (rows, context) = query(function, fill);
+                assert_eq!(times(&rows), starts, "{context}");
             }
         }
-        let (mut rows, what) = of("count(v)", "ORDER BY time DESC");
+        let (mut rows, context) = query("count(v)", "ORDER BY time DESC");
         rows.reverse();
         assert_eq!(
             (times(&rows), counts(&rows)),
-            (starts.clone(), in_each.to_vec()),
-            "{what}"
+            (starts.clone(), bucket_counts.to_vec()),
+            "{context}"
         );
         // The buckets of a subquery are whole buckets of the outer statement.
         let statement = format!(
@@ -143,10 +146,10 @@ fn days(client: &Client, how: &str) {
             .collect();
         assert_eq!(
             (times(&rows), sums),
-            (starts.clone(), in_each.to_vec()),
-            "{how}: {statement}"
+            (starts.clone(), bucket_counts.to_vec()),
+            "{label}: {statement}"
         );
-        assert_eq!(in_each.iter().sum::<i64>(), *hours);
+        assert_eq!(bucket_counts.iter().sum::<i64>(), *hours);
     }
 }
 
@@ -154,28 +157,28 @@ fn check(executor: &str) {
     let sandbox = Sandbox::new().with("query", "executor", &format!("\"{executor}\""));
     let node = sandbox.start();
     load(node.client());
-    weeks(node.client(), &format!("{executor}, memory"));
-    days(node.client(), &format!("{executor}, memory"));
+    check_weekly_buckets(node.client(), &format!("{executor}, memory"));
+    check_daily_buckets(node.client(), &format!("{executor}, memory"));
     // A clean stop flushes memory to files.
     node.stop();
     let node = sandbox.start();
-    weeks(node.client(), &format!("{executor}, files"));
-    days(node.client(), &format!("{executor}, files"));
+    check_weekly_buckets(node.client(), &format!("{executor}, files"));
+    check_daily_buckets(node.client(), &format!("{executor}, files"));
 }
 
 #[test]
-fn direct_executor_counts_and_labels_alike() {
+fn direct_executor_buckets_correctly_across_dst() {
     check("direct");
 }
 
 #[test]
-fn clickhouse_executor_counts_and_labels_alike() {
+fn clickhouse_buckets_correctly_across_dst() {
     check("clickhouse");
 }
 
 const MINUTE_NS: i64 = HOUR_NS / 60;
 const DAY_NS: i64 = 24 * HOUR_NS;
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Zones with changes in 2018: by an hour at night, at midnight, and by half an hour.
 const ZONES: &[&str] = &[
@@ -199,7 +202,7 @@ struct Rollup {
 }
 
 impl Rollup {
-    fn random(number: usize, random: &mut Random) -> Self {
+    fn random(number: usize, random: &mut SplitMixRng) -> Self {
         const MINUTES: &[u64] = &[180, 200, 360, 420, 720, 1440, 1440, 2880, 10_080];
         // Each point has a value of its own, so a sum shows every point that is missing or in the wrong interval.
         const FIELDS: &[&str] = &["sum(v)", "sum(v)", "count(v)", "difference(sum(v))"];
@@ -250,19 +253,19 @@ impl Rollup {
         let expected = rows(format!("SELECT {} FROM m {}", self.field, self.grouping));
         let stored = rows(format!("SELECT v FROM {}", self.name));
         assert!(!expected.is_empty(), "{self:?}");
-        let wrong = stored
+        let mismatch = stored
             .iter()
             .zip(&expected)
             .find(|(stored, expected)| stored != expected);
-        assert_eq!((wrong, stored.len()), (None, expected.len()), "{self:?}");
+        assert_eq!((mismatch, stored.len()), (None, expected.len()), "{self:?}");
     }
 }
 
 /// Queries and the start of a season. `TEST_SEED` chooses others, `ROLLUPS` more of them.
-fn rollups(default_seed: u64) -> (Vec<Rollup>, i64, Random) {
+fn rollups(default_seed: u64) -> (Vec<Rollup>, i64, SplitMixRng) {
     let seed = seed_or(default_seed);
-    let mut random = Random::new(seed);
-    let count = setting::number("ROLLUPS", 24) as usize;
+    let mut random = SplitMixRng::new(seed);
+    let count = setting::env_number("ROLLUPS", 24) as usize;
     let rollups = (0..count)
         .map(|number| Rollup::random(number, &mut random))
         .collect();
@@ -285,7 +288,7 @@ fn queries(client: &Client) -> Vec<Value> {
 }
 
 #[test]
-fn backfills_equal_the_select_for_any_interval_offset_and_zone() {
+fn backfill_matches_select_for_any_interval_offset_and_zone() {
     let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
     for default_seed in [1, 2] {
         let node = sandbox.start();
@@ -295,7 +298,7 @@ fn backfills_equal_the_select_for_any_interval_offset_and_zone() {
         rollups
             .iter()
             .for_each(|rollup| rollup.create(client, "BACKFILL"));
-        wait::until("all backfills have finished", LIMIT, || {
+        wait::until("all backfills have finished", TIMEOUT, || {
             let is_finished = |query: &Value| query["backfill"]["state"] == "finished";
             queries(client).iter().all(is_finished).then_some(())
         });
@@ -307,11 +310,11 @@ fn backfills_equal_the_select_for_any_interval_offset_and_zone() {
 }
 
 #[test]
-fn regular_runs_equal_the_select_for_any_interval_offset_and_zone() {
+fn scheduled_runs_match_select_for_any_interval_offset_and_zone() {
     let mut sandbox = Sandbox::new()
         .with("continuous_queries", "run_interval", "\"100ms\"")
         .with("continuous_queries", "catch_up_max", "\"100d\"");
-    let clock = Clock::of(&mut sandbox);
+    let clock = FakeClock::install(&mut sandbox);
     let set_clock = |time: i64| {
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
@@ -328,7 +331,7 @@ fn regular_runs_equal_the_select_for_any_interval_offset_and_zone() {
     for day in [6, 7, 10, 11, 17, 18, 27, 28, 60] {
         let time = start + day * DAY_NS + random.between(0, 8 * 60) as i64 * MINUTE_NS;
         set_clock(time);
-        wait::until("no run is due", LIMIT, || {
+        wait::until("no run is due", TIMEOUT, || {
             let is_ahead = |query: &Value| {
                 query["next_run"].as_str().map(seconds) > Some(time / 1_000_000_000)
             };
@@ -343,7 +346,7 @@ fn regular_runs_equal_the_select_for_any_interval_offset_and_zone() {
 /// The seconds since 1970 of a time in 2018 in RFC 3339.
 fn seconds(text: &str) -> i64 {
     const DAYS_BEFORE_MONTH: [i64; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
-    let number = |at: usize| text[at..at + 2].parse::<i64>().expect(text);
+    let number = |offset: usize| text[offset..offset + 2].parse::<i64>().expect(text);
     let day = 17_532 + DAYS_BEFORE_MONTH[number(5) as usize - 1] + number(8) - 1;
     ((day * 24 + number(11)) * 60 + number(14)) * 60 + number(17)
 }

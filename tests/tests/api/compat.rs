@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use process_tests::answers::{equal, nearly_equal, same};
+use process_tests::compare::{equal, json_equal, nearly_equal};
 use process_tests::{Client, Sandbox};
 use serde_json::{Number, Value};
 
@@ -15,7 +15,7 @@ struct Case {
 }
 
 fn cases() -> Vec<Case> {
-    let directory = process_tests::beside("compat/cases");
+    let directory = process_tests::tests_path("compat/cases");
     let entries = fs::read_dir(&directory).expect("the directory of cases");
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.expect("a case").path()).collect();
     paths.sort();
@@ -31,16 +31,16 @@ fn read((number, path): (usize, &PathBuf)) -> Case {
         let list = case[key].as_array();
         list.unwrap_or_else(|| panic!("{name}: {key}")).clone()
     };
-    let text_of = |value: &Value| {
+    let as_string = |value: &Value| {
         let text = value.as_str();
         text.unwrap_or_else(|| panic!("{name}: {value}"))
             .to_string()
     };
-    let writes: Vec<String> = list("writes").iter().map(text_of).collect();
+    let writes: Vec<String> = list("writes").iter().map(as_string).collect();
     let queries = list("queries");
     let queries = queries
         .iter()
-        .map(|item| (text_of(&item["q"]), item["expect"].clone()));
+        .map(|item| (as_string(&item["q"]), item["expect"].clone()));
     Case {
         queries: queries.collect(),
         writes: writes.join("\n"),
@@ -57,9 +57,9 @@ fn load(client: &Client, cases: &[Case]) {
 }
 
 /// The cases whose response differs from the recorded one.
-fn differences(client: &Client, cases: &[Case], how: &str) -> Vec<String> {
+fn differences(client: &Client, cases: &[Case], label: &str) -> Vec<String> {
     // ClickHouse adds floats in a different order.
-    let numbers: fn(&Number, &Number) -> bool = match how.starts_with("clickhouse") {
+    let numbers_equal: fn(&Number, &Number) -> bool = match label.starts_with("clickhouse") {
         true => nearly_equal,
         false => equal,
     };
@@ -71,9 +71,9 @@ fn differences(client: &Client, cases: &[Case], how: &str) -> Vec<String> {
             if let Some(fields) = result.as_object_mut() {
                 fields.remove("statement_id");
             }
-            if !same(&result, expected, numbers) {
+            if !json_equal(&result, expected, numbers_equal) {
                 out.push(format!(
-                    "{} ({how})\n  {query}\n  expected {expected}\n  got      {result}",
+                    "{} ({label})\n  {query}\n  expected {expected}\n  got      {result}",
                     case.name
                 ));
             }
@@ -87,24 +87,24 @@ fn check(executor: &str) {
     let sandbox = Sandbox::new().with("query", "executor", &format!("\"{executor}\""));
     let node = sandbox.start();
     load(node.client(), &cases);
-    let mut wrong = differences(node.client(), &cases, &format!("{executor}, memory"));
+    let mut mismatches = differences(node.client(), &cases, &format!("{executor}, memory"));
     // A clean stop flushes memory to files.
     node.stop();
     let node = sandbox.start();
-    wrong.extend(differences(
+    mismatches.extend(differences(
         node.client(),
         &cases,
         &format!("{executor}, files"),
     ));
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 #[test]
-fn direct_executor_answers_as_recorded() {
+fn direct_executor_matches_recorded_responses() {
     check("direct");
 }
 
 #[test]
-fn clickhouse_executor_answers_as_recorded() {
+fn clickhouse_matches_recorded_responses() {
     check("clickhouse");
 }

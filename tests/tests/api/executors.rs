@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use process_tests::answers::{nearly_equal, same};
-use process_tests::random::{Random, seed};
+use process_tests::compare::{json_equal, nearly_equal};
+use process_tests::random::{SplitMixRng, seed};
 use process_tests::{Node, Sandbox, wait};
 use serde_json::Value;
 
@@ -12,12 +12,13 @@ const DAY_NS: i64 = 86_400_000_000_000;
 const START_NS: i64 = 1_704_067_200_000_000_000;
 
 /// Waits until all points are in exactly `files` files.
-fn in_files(node: &Node, files: usize) {
-    let known = format!("\nhyperbytedb_parquet_files {files}\n");
+fn wait_for_flush(node: &Node, files: usize) {
+    let expected_metric = format!("\nhyperbytedb_parquet_files {files}\n");
     wait::until("the flush", Duration::from_secs(30), || {
         let metrics = node.client().get("/metrics");
         let text = metrics.text();
-        (text.contains(&known) && text.contains("\nhyperbytedb_memtable_bytes 0\n")).then_some(())
+        (text.contains(&expected_metric) && text.contains("\nhyperbytedb_memtable_bytes 0\n"))
+            .then_some(())
     });
 }
 
@@ -35,7 +36,7 @@ fn check(executor: &str) {
         .collect();
     client.write("db", &lines.join("\n"));
     let files = || sandbox.data_files(".parquet");
-    in_files(&node, 3);
+    wait_for_flush(&node, 3);
     let rows = client.rows("db", "SELECT v FROM m");
     let times: Vec<i64> = rows.iter().filter_map(|row| row[0].as_i64()).collect();
     let expected: Vec<i64> = (0..3).map(|day| START_NS + day * DAY_NS).collect();
@@ -43,12 +44,12 @@ fn check(executor: &str) {
     let sum = client.rows("db", "SELECT sum(v) FROM m");
     assert_eq!(sum[0][1].as_f64(), Some(3.0), "{executor}");
 
-    let gone = files().remove(1);
-    std::fs::remove_file(&gone).expect("the file was there");
+    let deleted_file = files().remove(1);
+    std::fs::remove_file(&deleted_file).expect("the file was there");
     let reply = client
         .try_query("db", "SELECT v FROM m")
         .expect("an answer");
-    let name = gone
+    let name = deleted_file
         .file_name()
         .and_then(|name| name.to_str())
         .expect("a name");
@@ -62,18 +63,18 @@ fn check(executor: &str) {
 }
 
 #[test]
-fn the_direct_executor_reads_all_files_or_says_which_is_missing() {
+fn direct_executor_reads_all_files_or_names_missing_one() {
     check("direct");
 }
 
 #[test]
-fn clickhouse_reads_all_files_or_says_which_is_missing() {
+fn clickhouse_reads_all_files_or_names_missing_one() {
     check("clickhouse");
 }
 
 /// Two series with more points than fit on a page, and one with few. Their fields are a random walk, a counter beyond
 /// the signed range, numbers with few decimals, full-precision floats, and a field that is often absent.
-fn series_of_every_kind() -> Vec<String> {
+fn mixed_series() -> Vec<String> {
     let mut lines = Vec::new();
     for (host, points) in [("a", 9_000_u64), ("b", 20_000), ("c", 100)] {
         let mut walk = 50_i64;
@@ -93,7 +94,7 @@ fn series_of_every_kind() -> Vec<String> {
 }
 
 /// A node with these series in a file.
-fn with_every_kind(executor: &str) -> (Sandbox, Node) {
+fn node_with_mixed_series(executor: &str) -> (Sandbox, Node) {
     let sandbox = Sandbox::new()
         .with("flush", "interval_secs", "1")
         .with("write", "unsigned_integers", "true")
@@ -101,13 +102,13 @@ fn with_every_kind(executor: &str) -> (Sandbox, Node) {
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
-    client.write("db", &series_of_every_kind().join("\n"));
-    in_files(&node, 1);
+    client.write("db", &mixed_series().join("\n"));
+    wait_for_flush(&node, 1);
     (sandbox, node)
 }
 
-fn answers(executor: &str) -> Vec<Vec<Vec<Value>>> {
-    let (_sandbox, node) = with_every_kind(executor);
+fn fixed_query_results(executor: &str) -> Vec<Vec<Vec<Value>>> {
+    let (_sandbox, node) = node_with_mixed_series(executor);
     let rows = |statement: &str| node.client().rows("db", statement);
     vec![
         rows("SELECT count(i), sum(i), min(i), max(i), last(i) FROM k"),
@@ -142,9 +143,9 @@ fn answers(executor: &str) -> Vec<Vec<Vec<Value>>> {
 }
 
 /// Generates a statement about these series.
-fn statement(random: &mut Random) -> String {
-    fn one(random: &mut Random, of: &[&'static str]) -> &'static str {
-        of[random.below(of.len())]
+fn random_statement(random: &mut SplitMixRng) -> String {
+    fn pick(random: &mut SplitMixRng, choices: &[&'static str]) -> &'static str {
+        choices[random.below(choices.len())]
     }
     const FUNCTIONS: &[&str] = &[
         "count(_)",
@@ -167,14 +168,14 @@ fn statement(random: &mut Random) -> String {
     let count = 1 + random.below(3);
     let mut columns = Vec::new();
     for _ in 0..count {
-        let field = one(random, FIELDS);
+        let field = pick(random, FIELDS);
         columns.push(match raw {
             true => field.to_string(),
             false => {
-                let function = one(random, FUNCTIONS);
+                let function = pick(random, FUNCTIONS);
                 // Adjacent floats of this magnitude differ by thousands.
-                let is_rough = field == "u" && function.starts_with("stddev");
-                function.replace('_', if is_rough { "i" } else { field })
+                let is_imprecise = field == "u" && function.starts_with("stddev");
+                function.replace('_', if is_imprecise { "i" } else { field })
             }
         });
     }
@@ -186,7 +187,7 @@ fn statement(random: &mut Random) -> String {
         START_NS / 1_000_000_000 + from as i64,
         START_NS / 1_000_000_000 + (from + seconds) as i64,
     );
-    text += one(
+    text += pick(
         random,
         &[
             "",
@@ -197,9 +198,9 @@ fn statement(random: &mut Random) -> String {
         ],
     );
     match raw {
-        true => text += one(random, &["", " GROUP BY host"]),
+        true => text += pick(random, &["", " GROUP BY host"]),
         false => {
-            text += one(
+            text += pick(
                 random,
                 &[
                     "",
@@ -209,48 +210,51 @@ fn statement(random: &mut Random) -> String {
                 ],
             );
             if text.contains("time(") {
-                text += one(random, &["", " fill(0)", " fill(none)", " fill(previous)"]);
+                text += pick(random, &["", " fill(0)", " fill(none)", " fill(previous)"]);
             }
         }
     }
-    text += one(random, &["", " ORDER BY time DESC"]);
-    text += one(random, &["", " LIMIT 3", " LIMIT 10 OFFSET 5"]);
+    text += pick(random, &["", " ORDER BY time DESC"]);
+    text += pick(random, &["", " LIMIT 3", " LIMIT 10 OFFSET 5"]);
     text
 }
 
 #[test]
-fn random_statements_have_one_answer_by_both_executors() {
-    let mut random = Random::new(seed());
-    let (_direct, direct) = with_every_kind("direct");
-    let (_clickhouse, clickhouse) = with_every_kind("clickhouse");
-    let mut answered = 0;
+fn executors_agree_on_random_statements() {
+    let mut random = SplitMixRng::new(seed());
+    let (_direct, direct) = node_with_mixed_series("direct");
+    let (_clickhouse, clickhouse) = node_with_mixed_series("clickhouse");
+    let mut non_empty_count = 0;
     for _ in 0..300 {
-        let statement = statement(&mut random);
-        let answer = direct.client().query("db", &statement);
-        let other = clickhouse.client().query("db", &statement);
+        let statement = random_statement(&mut random);
+        let direct_result = direct.client().query("db", &statement);
+        let clickhouse_result = clickhouse.client().query("db", &statement);
         assert!(
-            same(&answer, &other, nearly_equal),
-            "{statement}\n{answer}\n{other}"
+            json_equal(&direct_result, &clickhouse_result, nearly_equal),
+            "{statement}\n{direct_result}\n{clickhouse_result}"
         );
-        answered += usize::from(answer["results"][0].get("series").is_some());
+        non_empty_count += usize::from(direct_result["results"][0].get("series").is_some());
     }
-    assert!(answered > 120, "only {answered} statements returned rows");
+    assert!(
+        non_empty_count > 120,
+        "only {non_empty_count} statements returned rows"
+    );
 }
 
 #[test]
-fn both_executors_read_the_same_values() {
-    let direct = answers("direct");
+fn executors_agree_on_fixed_statements() {
+    let direct = fixed_query_results("direct");
     assert_eq!(direct[0][0][1].as_u64(), Some(29_100));
     assert_eq!(direct[2].len(), 60);
     assert_eq!(
         direct[2][7][3].as_f64(),
         Some(((10_807 * 37) % 10_000) as f64 / 100.0)
     );
-    assert_eq!(direct, answers("clickhouse"));
+    assert_eq!(direct, fixed_query_results("clickhouse"));
 }
 
 #[test]
-fn points_that_pass_a_filter_are_read_in_pieces_that_memory_holds() {
+fn filtered_scan_is_chunked_to_fit_memory_limit() {
     const BATCHES: i64 = 12;
     const POINTS: i64 = 100_000;
     // A point takes about 50 bytes, so a quarter of the points fits, but not all of them.
@@ -259,7 +263,7 @@ fn points_that_pass_a_filter_are_read_in_pieces_that_memory_holds() {
     let client = node.client();
     client.run("CREATE DATABASE db");
     for batch in 0..BATCHES {
-        let line = |at| format!("m,host=h{} v={at}i {}\n", at % 7, START_NS + at);
+        let line = |index| format!("m,host=h{} v={index}i {}\n", index % 7, START_NS + index);
         let points = batch * POINTS..(batch + 1) * POINTS;
         client.write("db", &points.map(line).collect::<String>());
     }
@@ -271,23 +275,23 @@ fn points_that_pass_a_filter_are_read_in_pieces_that_memory_holds() {
         "time >= {START_NS} AND time < {}",
         START_NS + BATCHES * POINTS
     );
-    let best = format!("SELECT top(v, 143) FROM m WHERE {span} GROUP BY time(1u)");
+    let top_query = format!("SELECT top(v, 143) FROM m WHERE {span} GROUP BY time(1u)");
     assert_eq!(
-        client.rows("db", &best).len() as i64,
+        client.rows("db", &top_query).len() as i64,
         BATCHES * POINTS / 1_000 * 143
     );
 }
 
 /// Points in memory share their buffers with those of other series, which are not the query's memory.
 #[test]
-fn only_the_selected_points_in_memory_count_towards_the_memory_limit() {
+fn memory_limit_counts_only_selected_memtable_points() {
     let sandbox = Sandbox::new().with("query", "memory_max_mb", "16");
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
     let fields: Vec<String> = ('a'..='z').map(|name| format!("{name}=1")).collect();
     let fields = fields.join(",");
-    let line = |at| format!("m,host=h{} {fields} {at}\n", at % 1_000);
+    let line = |index| format!("m,host=h{} {fields} {index}\n", index % 1_000);
     client.write("db", &(0..100_000).map(line).collect::<String>());
     let rows = client.rows("db", "SELECT * FROM m WHERE host = 'h7'");
     assert_eq!(rows.len(), 100);
@@ -295,7 +299,7 @@ fn only_the_selected_points_in_memory_count_towards_the_memory_limit() {
 
 /// Once the deleted series had its rows, the times of the delete were read twice for the other one.
 #[test]
-fn the_newest_rows_beside_a_delete_come_once() {
+fn newest_rows_are_not_duplicated_after_delete() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -310,6 +314,6 @@ fn the_newest_rows_beside_a_delete_come_once() {
         "DELETE FROM m WHERE h = 'a' AND time >= 100 AND time <= 200",
     );
     client.write("d", "m,h=a v=1 5000\nm,h=a v=1 5001");
-    let of_b = client.rows("d", "SELECT v FROM m GROUP BY h ORDER BY time DESC LIMIT 2");
-    assert_eq!(of_b, [[150, 1], [5, 1]]);
+    let rows_b = client.rows("d", "SELECT v FROM m GROUP BY h ORDER BY time DESC LIMIT 2");
+    assert_eq!(rows_b, [[150, 1], [5, 1]]);
 }

@@ -19,28 +19,28 @@ fn write(client: &Client, line: &str) -> (u16, String) {
     (reply.status, error)
 }
 
-fn stored(client: &Client, line: &str) {
+fn assert_stored(client: &Client, line: &str) {
     assert_eq!(write(client, line).0, 204, "{line}");
 }
 
-fn refused(client: &Client, line: &str, types: &str) {
+fn assert_type_conflict(client: &Client, line: &str, types: &str) {
     let (status, text) = write(client, line);
     assert_eq!(status, 400, "{line}: {text}");
     assert!(text.contains(CONFLICT) && text.contains(types), "{text}");
 }
 
 /// Executes a statement without results.
-fn done(client: &Client, statement: &str) {
-    let answer = client.query("d", statement);
+fn execute(client: &Client, statement: &str) {
+    let response = client.query("d", statement);
     assert_eq!(
-        answer,
+        response,
         json!({"results": [{"statement_id": 0}]}),
         "{statement}"
     );
 }
 
 #[test]
-fn a_field_has_one_type_in_each_shard_group() {
+fn field_has_one_type_per_shard_group() {
     let sandbox = Sandbox::new().with("flush", "interval_secs", "3600");
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -51,15 +51,15 @@ fn a_field_has_one_type_in_each_shard_group() {
             node = sandbox.start();
         }
         let client = node.client();
-        stored(client, "p v=\"50\" 1600000000000000000");
-        stored(client, "p v=43 1610000000000000000");
-        refused(
+        assert_stored(client, "p v=\"50\" 1600000000000000000");
+        assert_stored(client, "p v=43 1610000000000000000");
+        assert_type_conflict(
             client,
             "p v=44 1600000000000000001",
             "is type float, already exists as type string",
         );
-        stored(client, "p v=1i 1620000000000000000");
-        refused(
+        assert_stored(client, "p v=1i 1620000000000000000");
+        assert_type_conflict(
             client,
             "p v=1i 1610000000000000001",
             "is type integer, already exists as type float",
@@ -90,30 +90,30 @@ fn a_field_has_one_type_in_each_shard_group() {
 }
 
 #[test]
-fn points_of_one_request_have_one_type_in_each_shard_group() {
+fn field_has_one_type_per_shard_group_within_request() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    stored(
+    assert_stored(
         client,
         "q v=1 1600000000000000000\nq v=\"x\" 1610000000000000000",
     );
     let lines =
         "r v=1 1600000000000000000\nr v=\"x\" 1600000000000000001\nr v=2 1600000000000000002";
-    refused(client, lines, "dropped=1");
+    assert_type_conflict(client, lines, "dropped=1");
     assert_eq!(client.rows("d", "SELECT v FROM r").len(), 2);
 }
 
 /// InfluxDB 1.6 keeps field types as long as their shard. Later versions forget a measurement without series, and so
 /// does this server.
 #[test]
-fn a_measurement_without_points_forgets_its_types() {
+fn emptied_measurement_forgets_field_types() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    let wheres = [
+    let deletes = [
         "DELETE FROM m",
         "DROP SERIES FROM m",
         "DELETE FROM m WHERE time <= 10",
@@ -121,12 +121,12 @@ fn a_measurement_without_points_forgets_its_types() {
         "DELETE WHERE time < 100",
         "DROP MEASUREMENT m",
     ];
-    for statement in wheres {
-        stored(client, "m v=1 1");
-        refused(client, "m v=\"x\" 2", "already exists as type float");
-        let answer = client.query("d", statement);
+    for statement in deletes {
+        assert_stored(client, "m v=1 1");
+        assert_type_conflict(client, "m v=\"x\" 2", "already exists as type float");
+        let response = client.query("d", statement);
         assert_eq!(
-            answer,
+            response,
             json!({"results": [{"statement_id": 0}]}),
             "{statement}"
         );
@@ -134,30 +134,30 @@ fn a_measurement_without_points_forgets_its_types() {
             client.rows("d", "SHOW FIELD KEYS").is_empty(),
             "{statement}"
         );
-        stored(client, "m v=\"x\" 2");
-        done(client, "DROP MEASUREMENT m");
+        assert_stored(client, "m v=\"x\" 2");
+        execute(client, "DROP MEASUREMENT m");
     }
     // Points and types of other policies stay.
     client.run("CREATE RETENTION POLICY two ON d DURATION INF REPLICATION 1");
-    stored(client, "m,host=a v=1 1");
+    assert_stored(client, "m,host=a v=1 1");
     let reply = client.send("POST", "/write?db=d&rp=two", &[], "m,host=b v=1 1");
     assert_eq!(reply.expect("an answer").status, 204);
-    done(client, "DELETE FROM m WHERE host = 'a'");
-    stored(client, "m,host=a v=\"x\" 1");
-    let kept = client.rows("d", "SELECT v FROM two.m");
-    assert_eq!(kept, [[json!(1), json!(1)]]);
+    execute(client, "DELETE FROM m WHERE host = 'a'");
+    assert_stored(client, "m,host=a v=\"x\" 1");
+    let remaining = client.rows("d", "SELECT v FROM two.m");
+    assert_eq!(remaining, [[json!(1), json!(1)]]);
 }
 
 #[test]
-fn a_cast_reads_the_values_of_a_type_that_the_field_is_not_resolved_to() {
+fn cast_selects_values_of_shadowed_type() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    stored(client, "p,h=a v=1.5 6048005000000000");
-    stored(client, "p,h=a v=\"x\" 6652805000000000");
-    stored(client, "p,h=b v=\"y\" 6652809000000000");
-    stored(client, "p,h=a v=true 7862409000000000");
+    assert_stored(client, "p,h=a v=1.5 6048005000000000");
+    assert_stored(client, "p,h=a v=\"x\" 6652805000000000");
+    assert_stored(client, "p,h=b v=\"y\" 6652809000000000");
+    assert_stored(client, "p,h=a v=true 7862409000000000");
     for (select, columns, values) in [
         (
             "v::string FROM p",
@@ -190,28 +190,28 @@ fn a_cast_reads_the_values_of_a_type_that_the_field_is_not_resolved_to() {
             json!([[0, 2]]),
         ),
     ] {
-        let answer = client.get(&format!(
+        let response = client.get(&format!(
             "/query?db=d&epoch=s&q={}",
             process_tests::client::encode(&format!("SELECT {select}"))
         ));
-        let series = &answer.json()["results"][0]["series"][0];
+        let series = &response.json()["results"][0]["series"][0];
         assert_eq!(series["columns"], columns, "{select}");
         assert_eq!(series["values"], values, "{select}");
     }
 }
 
 #[test]
-fn integers_are_stored_as_floats_where_a_field_has_floats_if_that_is_wanted() {
+fn widen_integers_stores_integers_in_float_fields() {
     let sandbox = Sandbox::new().with("write", "widen_integers", "true");
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    stored(client, "m v=1.5 1600000000000000000");
-    stored(client, "m v=42i 1600000000000000001");
+    assert_stored(client, "m v=1.5 1600000000000000000");
+    assert_stored(client, "m v=42i 1600000000000000001");
     // The field is also a float in other shard groups, and in a request that contains both types.
-    stored(client, "m v=7i 1610000000000000000");
-    stored(client, "m v=0.5 1610000000000000001");
-    stored(client, "n v=1i 1\nn v=2.5 2");
+    assert_stored(client, "m v=7i 1610000000000000000");
+    assert_stored(client, "m v=0.5 1610000000000000001");
+    assert_stored(client, "n v=1i 1\nn v=2.5 2");
     assert_eq!(
         client.rows("d", "SELECT v FROM m"),
         [
@@ -225,8 +225,8 @@ fn integers_are_stored_as_floats_where_a_field_has_floats_if_that_is_wanted() {
         let fields = client.rows("d", &format!("SHOW FIELD KEYS FROM {measurement}"));
         assert_eq!(fields, [[json!("v"), json!("float")]]);
     }
-    refused(client, "m v=\"x\" 1600000000000000002", "is type string");
+    assert_type_conflict(client, "m v=\"x\" 1600000000000000002", "is type string");
     // An integer field takes no floats, since they would lose their fractions.
-    stored(client, "i v=1i 1");
-    refused(client, "i v=1.5 2", "is type float");
+    assert_stored(client, "i v=1i 1");
+    assert_type_conflict(client, "i v=1.5 2", "is type float");
 }

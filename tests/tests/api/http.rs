@@ -21,7 +21,7 @@ fn request(client: &Client, method: &str, target: &str, body: &str) -> Reply {
 }
 
 #[test]
-fn every_reply_has_the_headers() {
+fn every_response_has_standard_headers() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -45,24 +45,24 @@ fn every_reply_has_the_headers() {
         ("PUT", "/write?db=db", "m v=1 1", 405),
     ] {
         let reply = request(client, method, target, body);
-        let what = format!(
+        let context = format!(
             "{method} {target}: {} {:?} {}",
             reply.status,
             reply.headers,
             reply.text()
         );
-        assert_eq!(reply.status, status, "{what}");
+        assert_eq!(reply.status, status, "{context}");
         let version = reply.header("X-Influxdb-Version");
-        assert!(version.starts_with("1.12.4-hyperbytedb."), "{what}");
-        assert_eq!(reply.header("X-Influxdb-Build"), "OSS", "{what}");
+        assert!(version.starts_with("1.12.4-hyperbytedb."), "{context}");
+        assert_eq!(reply.header("X-Influxdb-Build"), "OSS", "{context}");
         let id = reply.header("Request-Id").to_string();
-        assert_eq!(id, reply.header("X-Request-Id"), "{what}");
-        assert!(!id.is_empty() && ids.insert(id), "{what}");
+        assert_eq!(id, reply.header("X-Request-Id"), "{context}");
+        assert!(!id.is_empty() && ids.insert(id), "{context}");
     }
 }
 
 #[test]
-fn ping_and_health_tell_the_version() {
+fn ping_and_health_report_version() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let verbose = node.client().get("/ping?verbose=true").json();
@@ -75,7 +75,7 @@ fn ping_and_health_tell_the_version() {
 }
 
 #[test]
-fn errors_are_json_with_the_text_of_influxdb() {
+fn errors_are_json_with_influxdb_text() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -155,7 +155,7 @@ fn errors_are_json_with_the_text_of_influxdb() {
 
 /// As in InfluxDB 1.6.7, errors that the client can fix come first and are counted alone.
 #[test]
-fn points_beyond_retention_do_not_hide_what_else_is_wrong() {
+fn points_beyond_retention_do_not_hide_other_errors() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -165,7 +165,7 @@ fn points_beyond_retention_do_not_hide_what_else_is_wrong() {
     let old = now - 36_000_000_000_000;
     client.write("db", &format!("m v=1 {now}"));
     let conflict = "field type conflict: input field \"v\" on measurement \"m\" is type integer, already exists as type float";
-    let time = "invalid tag key: input tag \"time\" on measurement \"m\" is invalid";
+    let time_tag_error = "invalid tag key: input tag \"time\" on measurement \"m\" is invalid";
     for (lines, reason, dropped) in [
         (format!("m v=2 {old}"), "points beyond retention policy", 1),
         (
@@ -179,10 +179,14 @@ fn points_beyond_retention_do_not_hide_what_else_is_wrong() {
             2,
         ),
         (format!("m v=2 {old}\nm v=1i {now}\nbad line"), conflict, 1),
-        (format!("m v=2 {old}\nm,time=a v=1 {now}"), time, 1),
+        (
+            format!("m v=2 {old}\nm,time=a v=1 {now}"),
+            time_tag_error,
+            1,
+        ),
         (
             format!("m v=2 {old}\nm,time=a v=1 {now}\nm v=3i {now}"),
-            time,
+            time_tag_error,
             2,
         ),
     ] {
@@ -194,7 +198,7 @@ fn points_beyond_retention_do_not_hide_what_else_is_wrong() {
 }
 
 #[test]
-fn bodies_may_be_compressed_and_chunked() {
+fn request_bodies_may_be_compressed_and_chunked() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -204,29 +208,33 @@ fn bodies_may_be_compressed_and_chunked() {
             .map(|n| format!("m,host=h{} v={n} {n}\n", n % 10))
             .collect()
     };
-    let packed = |text: &str| {
+    let compress = |text: &str| {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         encoder.write_all(text.as_bytes()).unwrap();
         encoder.finish().unwrap()
     };
     let gzip = [("Content-Encoding", "gzip")];
-    let whole = packed(&lines(0));
-    let reply = client.send("POST", "/write?db=db", &gzip, &whole).unwrap();
+    let compressed = compress(&lines(0));
+    let reply = client
+        .send("POST", "/write?db=db", &gzip, &compressed)
+        .unwrap();
     assert_eq!(reply.status, 204, "{}", reply.text());
     // A reader of unknown length is sent in chunks, as Telegraf does.
     let plain = std::io::Cursor::new(lines(20_000));
     let body = SendBody::from_owned_reader(plain);
     let reply = client.send("POST", "/write?db=db", &[], body).unwrap();
     assert_eq!(reply.status, 204, "{}", reply.text());
-    let both = std::io::Cursor::new(packed(&lines(40_000)));
-    let body = SendBody::from_owned_reader(both);
+    let compressed_stream = std::io::Cursor::new(compress(&lines(40_000)));
+    let body = SendBody::from_owned_reader(compressed_stream);
     let reply = client.send("POST", "/write?db=db", &gzip, body).unwrap();
     assert_eq!(reply.status, 204, "{}", reply.text());
     let rows = client.rows("db", "SELECT count(v), sum(v) FROM m");
     assert_eq!(rows, [[json!(0), json!(60_000), json!(1_799_970_000_i64)]]);
 
-    let torn = &whole[..whole.len() / 2];
-    let reply = client.send("POST", "/write?db=db", &gzip, torn).unwrap();
+    let truncated = &compressed[..compressed.len() / 2];
+    let reply = client
+        .send("POST", "/write?db=db", &gzip, truncated)
+        .unwrap();
     assert_eq!(reply.status, 400, "{}", reply.text());
     let reply = client
         .send("POST", "/write?db=db", &gzip, "this is no gzip")
@@ -237,7 +245,7 @@ fn bodies_may_be_compressed_and_chunked() {
 /// A client that sends everything before it reads must still receive the reason for the rejection, and can reuse the
 /// connection.
 #[test]
-fn a_refusal_waits_for_the_body() {
+fn rejected_write_drains_request_body() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let address = node.url().trim_start_matches("http://");
@@ -250,16 +258,16 @@ fn a_refusal_waits_for_the_body() {
         );
         stream.write_all(head.as_bytes()).unwrap();
         stream.write_all(body.as_bytes()).unwrap();
-        let mut answer = vec![0; 4096];
-        let length = stream.read(&mut answer).unwrap();
-        let answer = String::from_utf8_lossy(&answer[..length]).into_owned();
-        assert!(answer.starts_with("HTTP/1.1 404 "), "{answer}");
-        assert!(answer.ends_with("\n"), "{answer}");
+        let mut response = vec![0; 4096];
+        let length = stream.read(&mut response).unwrap();
+        let response = String::from_utf8_lossy(&response[..length]).into_owned();
+        assert!(response.starts_with("HTTP/1.1 404 "), "{response}");
+        assert!(response.ends_with("\n"), "{response}");
     }
 }
 
 #[test]
-fn replies_are_compressed_when_asked() {
+fn response_is_gzipped_on_request() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -272,16 +280,16 @@ fn replies_are_compressed_when_asked() {
         .send("GET", &target, &[("Accept-Encoding", "gzip")], ())
         .unwrap();
     assert_eq!(reply.header("Content-Encoding"), "gzip");
-    let mut unpacked = Vec::new();
+    let mut decompressed = Vec::new();
     GzDecoder::new(reply.body.as_slice())
-        .read_to_end(&mut unpacked)
+        .read_to_end(&mut decompressed)
         .unwrap();
-    assert!(unpacked == plain.body, "the compressed reply differs");
+    assert!(decompressed == plain.body, "the compressed reply differs");
     assert!(reply.body.len() < plain.body.len() / 2);
 }
 
 #[test]
-fn replies_come_in_chunks_when_asked() {
+fn response_is_chunked_on_request() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -311,7 +319,7 @@ fn replies_come_in_chunks_when_asked() {
 }
 
 #[test]
-fn a_query_sees_what_was_written_just_before() {
+fn query_sees_preceding_write() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -325,7 +333,7 @@ fn a_query_sees_what_was_written_just_before() {
 
 /// While files cannot be written, memory fills up. Writers are then told to wait, and no accepted point is lost.
 #[test]
-fn a_full_memory_holds_writers_back_and_loses_nothing() {
+fn full_memtable_applies_backpressure_without_loss() {
     let sandbox = Sandbox::new()
         .with("storage", "cache_max_memory_mb", "1")
         .with("flush", "wal_size_threshold_mb", "1")
@@ -342,7 +350,7 @@ fn a_full_memory_holds_writers_back_and_loses_nothing() {
             .collect()
     };
     let mut accepted = 0;
-    let refusal = loop {
+    let rejection = loop {
         assert!(accepted < 500, "memory never became full");
         let reply = client.try_write("db", &batch(accepted)).unwrap();
         if reply.status != 204 {
@@ -351,14 +359,18 @@ fn a_full_memory_holds_writers_back_and_loses_nothing() {
         accepted += 1;
     };
     assert!(accepted > 0);
-    assert_eq!(refusal.status, 503, "{}", refusal.text());
-    let error = refusal.json()["error"]
+    assert_eq!(rejection.status, 503, "{}", rejection.text());
+    let error = rejection.json()["error"]
         .as_str()
         .unwrap_or_default()
         .to_string();
     assert!(error.contains("cache-max-memory-size exceeded"), "{error}");
-    let wait: u32 = refusal.header("Retry-After").parse().unwrap_or(0);
-    assert!(wait > 0, "Retry-After: {:?}", refusal.header("Retry-After"));
+    let retry_after: u32 = rejection.header("Retry-After").parse().unwrap_or(0);
+    assert!(
+        retry_after > 0,
+        "Retry-After: {:?}",
+        rejection.header("Retry-After")
+    );
     let count = || client.rows("db", "SELECT count(v) FROM m")[0][1].clone();
     assert_eq!(count(), json!(accepted * 1000));
 

@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use process_tests::{Client, Sandbox, wait};
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// More rows than the buffers between node and client can hold.
 const ROWS: usize = 600_000;
 
 /// The ids of the running queries that contain `part`.
-fn running(client: &Client, part: &str) -> Vec<u64> {
+fn running_query_ids(client: &Client, part: &str) -> Vec<u64> {
     let rows = client.rows("", "SHOW QUERIES");
-    let is_meant =
+    let is_match =
         |row: &&Vec<serde_json::Value>| row[1].as_str().is_some_and(|q| q.contains(part));
     rows.iter()
-        .filter(is_meant)
+        .filter(is_match)
         .filter_map(|row| row[0].as_u64())
         .collect()
 }
 
 #[test]
-fn a_query_whose_client_does_not_read_can_be_killed() {
+fn query_with_stalled_client_can_be_killed() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -40,14 +40,18 @@ fn a_query_whose_client_does_not_read_can_be_killed() {
     stalled
         .write_all(request.as_bytes())
         .expect("the request is sent");
-    let id = wait::until("the query runs", LIMIT, || {
-        running(client, "SELECT * FROM m").first().copied()
+    let id = wait::until("the query runs", TIMEOUT, || {
+        running_query_ids(client, "SELECT * FROM m")
+            .first()
+            .copied()
     });
     // The query waits for its reader and would run until somebody kills it.
-    assert_eq!(running(client, "SELECT * FROM m"), [id]);
+    assert_eq!(running_query_ids(client, "SELECT * FROM m"), [id]);
     let _killed = client.query("", &format!("KILL QUERY {id}"));
-    wait::until("the query has ended", LIMIT, || {
-        running(client, "SELECT * FROM m").is_empty().then_some(())
+    wait::until("the query has ended", TIMEOUT, || {
+        running_query_ids(client, "SELECT * FROM m")
+            .is_empty()
+            .then_some(())
     });
     // Its connection closes before all rows are sent.
     let mut rest = Vec::new();
@@ -57,10 +61,14 @@ fn a_query_whose_client_does_not_read_can_be_killed() {
         !String::from_utf8_lossy(&rest).contains(&last),
         "all rows came"
     );
-    let gone = client
+    let second_kill = client
         .try_query("", &format!("KILL QUERY {id}"))
         .expect("an answer");
-    assert!(gone.text().contains("no such query id"), "{}", gone.text());
+    assert!(
+        second_kill.text().contains("no such query id"),
+        "{}",
+        second_kill.text()
+    );
     // The permit of the query is free again.
     assert_eq!(client.rows("db", "SELECT count(v) FROM m")[0][1], ROWS);
 }

@@ -8,7 +8,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use process_tests::client::encode;
 use process_tests::node::quoted;
-use process_tests::raw::Raw;
+use process_tests::raw::RawConnection;
 use process_tests::{Client, Sandbox, wait};
 use serde_json::json;
 
@@ -29,7 +29,7 @@ fn write_gzip(client: &Client, text: &str) -> (u16, String) {
 }
 
 #[test]
-fn what_influxdb_takes_is_taken_at_default_settings() {
+fn default_limits_accept_what_influxdb_accepts() {
     // This test is not about the files of ten thousand measurements.
     let sandbox = Sandbox::new().with("server", "flush_on_shutdown", "false");
     let node = sandbox.start();
@@ -47,22 +47,22 @@ fn what_influxdb_takes_is_taken_at_default_settings() {
     let line = format!("t s=\"{}\" ", "x".repeat(400));
     let points: String = (0..100_000).map(|n| format!("{line}{n}\n")).collect();
     assert!(points.len() > 40_000_000);
-    let told = write_gzip(client, &points);
-    assert_eq!(told, (204, String::new()));
+    let response = write_gzip(client, &points);
+    assert_eq!(response, (204, String::new()));
     node.stop();
 }
 
 #[test]
-fn a_compressed_body_has_a_limit_of_its_own() {
+fn decompressed_body_has_separate_size_limit() {
     let sandbox = Sandbox::new().with("server", "max_body_size_bytes", "10000");
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
     let points = |count: usize| "m v=1 000000001\n".repeat(count);
     assert_eq!(points(1).len(), 16);
-    let told = |count: usize| write_gzip(client, &points(count)).0;
-    assert_eq!(told(6_000), 204);
-    assert_eq!(told(6_260), 413);
+    let status_for = |count: usize| write_gzip(client, &points(count)).0;
+    assert_eq!(status_for(6_000), 204);
+    assert_eq!(status_for(6_260), 413);
     let plain = client.try_write("db", &points(700)).unwrap();
     assert_eq!(plain.status, 413);
     node.stop();
@@ -79,13 +79,13 @@ fn a_compressed_body_has_a_limit_of_its_own() {
 
 /// The number of rows in the export below, and the length of each text.
 const ROWS: u32 = 200_000;
-const TEXT: usize = 150;
+const TEXT_LENGTH: usize = 150;
 
 /// As in InfluxDB 1.13, whose setting `skip-field-size-validation` is `write.max_string_bytes` here.
 #[test]
-fn strings_have_a_maximum_length() {
+fn string_fields_have_maximum_length() {
     const MAX: usize = 1 << 20;
-    for (limit, is_taken) in [(None, false), (Some("0"), true)] {
+    for (limit, is_accepted) in [(None, false), (Some("0"), true)] {
         let sandbox = Sandbox::new();
         let sandbox = match limit {
             Some(limit) => sandbox.with("write", "max_string_bytes", limit),
@@ -97,14 +97,14 @@ fn strings_have_a_maximum_length() {
         client.write("db", &format!("m s=\"{}\" 1", "a".repeat(MAX)));
         let long = format!("m s=\"{}\" 2\nm v=1 3", "a".repeat(MAX + 1));
         let reply = client.try_write("db", &long).unwrap();
-        if is_taken {
+        if is_accepted {
             assert_eq!(reply.status, 204, "{}", reply.text());
         } else {
             let error = "partial write: input field \"s\" on measurement \"m\" is too long, 1048577 > 1048576 dropped=1";
             assert_eq!(reply.json()["error"], error);
         }
         let rows = client.rows("db", "SELECT count(s), count(v) FROM m");
-        assert_eq!(rows[0][1], 1 + i64::from(is_taken));
+        assert_eq!(rows[0][1], 1 + i64::from(is_accepted));
         assert_eq!(rows[0][2], 1);
     }
 }
@@ -112,7 +112,7 @@ fn strings_have_a_maximum_length() {
 /// The timeout of a query does not include the time that its client needs to read, with either executor. The response
 /// is larger than the buffers between node and client.
 #[test]
-fn the_time_of_a_query_is_not_that_of_its_reader() {
+fn query_timeout_excludes_client_read_time() {
     for executor in ["direct", "clickhouse"] {
         let sandbox = Sandbox::new()
             .with("server", "query_timeout_secs", "2")
@@ -120,7 +120,7 @@ fn the_time_of_a_query_is_not_that_of_its_reader() {
         let node = sandbox.start();
         let client = node.client();
         client.run("CREATE DATABASE db");
-        let text = "x".repeat(TEXT);
+        let text = "x".repeat(TEXT_LENGTH);
         for part in 0..10 {
             let rows = part * ROWS / 10..(part + 1) * ROWS / 10;
             let lines: String = rows.map(|n| format!("m s=\"{text}\" {n}\n")).collect();
@@ -130,44 +130,44 @@ fn the_time_of_a_query_is_not_that_of_its_reader() {
         let target = format!("/query?db=db&q={}", encode("SELECT s FROM m"));
         let request = format!("GET {target} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
         export.write_all(request.as_bytes()).unwrap();
-        let began = Instant::now();
-        let mut other = Raw::connect(node.address()).unwrap();
-        let mut answer = Vec::new();
-        let mut space = vec![0; 1 << 20];
+        let start = Instant::now();
+        let mut other = RawConnection::connect(node.address()).unwrap();
+        let mut response = Vec::new();
+        let mut buffer = vec![0; 1 << 20];
         loop {
-            let read = export.read(&mut space).unwrap();
-            if read == 0 {
+            let bytes_read = export.read(&mut buffer).unwrap();
+            if bytes_read == 0 {
                 break;
             }
-            answer.extend_from_slice(&space[..read]);
+            response.extend_from_slice(&buffer[..bytes_read]);
             // Reads slowly for 5 s, more than twice the timeout. Meanwhile, other requests must be served.
-            let due = Duration::from_secs(5).mul_f64(answer.len() as f64 / 20e6);
-            while began.elapsed() < due.min(Duration::from_secs(5)) {
-                assert_eq!(other.ask("GET", "/ping", "").unwrap().status, 204);
+            let due = Duration::from_secs(5).mul_f64(response.len() as f64 / 20e6);
+            while start.elapsed() < due.min(Duration::from_secs(5)) {
+                assert_eq!(other.request("GET", "/ping", "").unwrap().status, 204);
             }
         }
-        assert!(began.elapsed() > Duration::from_secs(4), "{executor}");
-        let answer = String::from_utf8_lossy(&answer);
-        assert_eq!(answer.matches(&text).count(), ROWS as usize, "{executor}");
-        assert!(!answer.contains("interrupted"), "{executor}");
+        assert!(start.elapsed() > Duration::from_secs(4), "{executor}");
+        let response = String::from_utf8_lossy(&response);
+        assert_eq!(response.matches(&text).count(), ROWS as usize, "{executor}");
+        assert!(!response.contains("interrupted"), "{executor}");
         node.stop();
     }
 }
 
 /// Without a timeout, a client may read as slowly as it likes, but other queries do not wait for it.
 #[test]
-fn a_client_that_reads_slowly_holds_up_no_other_query() {
+fn slow_reader_does_not_block_other_queries() {
     let sandbox = Sandbox::new().with("server", "max_concurrent_queries", "1");
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
-    let text = "x".repeat(TEXT);
+    let text = "x".repeat(TEXT_LENGTH);
     let lines = |part: u32| -> String {
         let rows = part * ROWS / 10..(part + 1) * ROWS / 10;
         rows.map(|n| format!("m s=\"{text}\" {n}\n")).collect()
     };
     (0..10).for_each(|part| client.write("db", &lines(part)));
-    let mut export = Raw::connect(node.address()).unwrap();
+    let mut export = RawConnection::connect(node.address()).unwrap();
     let target = format!("/query?db=db&q={}", encode("SELECT s FROM m"));
     export.send_request("GET", &target, "").unwrap();
     let is_running = || {
@@ -179,15 +179,15 @@ fn a_client_that_reads_slowly_holds_up_no_other_query() {
         is_running().then_some(())
     });
     for _ in 0..10 {
-        let asked = Instant::now();
+        let start = Instant::now();
         assert_eq!(
             client.rows("db", "SELECT count(s) FROM m")[0][1],
             json!(ROWS)
         );
         assert!(
-            asked.elapsed() < Duration::from_secs(5),
+            start.elapsed() < Duration::from_secs(5),
             "{:?}",
-            asked.elapsed()
+            start.elapsed()
         );
     }
     assert!(is_running());
@@ -195,7 +195,7 @@ fn a_client_that_reads_slowly_holds_up_no_other_query() {
 }
 
 #[test]
-fn a_query_that_works_for_longer_than_its_time_is_stopped() {
+fn query_exceeding_timeout_is_stopped() {
     let sandbox = Sandbox::new().with("server", "query_timeout_secs", "1");
     let node = sandbox.start();
     let client = node.client();
@@ -206,7 +206,7 @@ fn a_query_that_works_for_longer_than_its_time_is_stopped() {
     client.write("db", &lines);
     // A search that takes a minute.
     let statement = "SELECT holt_winters(first(v), 10, 50) FROM m WHERE time >= 0 AND time < 200u GROUP BY time(1ns)";
-    let asked = Instant::now();
+    let start = Instant::now();
     let reply = client.try_query("db", statement).unwrap();
     assert!(
         reply.text().contains("server.query_timeout_secs"),
@@ -214,9 +214,9 @@ fn a_query_that_works_for_longer_than_its_time_is_stopped() {
         reply.text()
     );
     assert!(
-        asked.elapsed() < Duration::from_secs(10),
+        start.elapsed() < Duration::from_secs(10),
         "{:?}",
-        asked.elapsed()
+        start.elapsed()
     );
     node.stop();
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use process_tests::random::{Random, seed};
+use process_tests::random::{SplitMixRng, seed};
 use process_tests::{Client, Sandbox, wait};
 
 const START_S: u64 = 1_704_067_200;
@@ -17,26 +17,26 @@ const FIELDS: [&str; 3] = ["v", "w", "n"];
 type Points = BTreeMap<(usize, u64), [Option<u64>; 3]>;
 
 /// Some points of some hosts. Most batches are later than the previous one.
-fn load(random: &mut Random, number: usize, points: &mut Points) -> String {
+fn random_batch(random: &mut SplitMixRng, number: usize, points: &mut Points) -> String {
     let mut lines = String::new();
     for host in 0..HOSTS {
         if host > 0 && random.below(4) == 0 {
             continue;
         }
         for _ in 0..1 + random.below(12) {
-            let at = number as u64 * 40 + random.between(0, 60);
+            let second = number as u64 * 40 + random.between(0, 60);
             let v = (random.below(4) > 0).then(|| random.between(0, 999));
             let w = (v.is_none() || random.below(3) == 0).then(|| random.between(0, 999));
-            let own = points.entry((host, at)).or_default();
+            let stored = points.entry((host, second)).or_default();
             let mut fields = Vec::new();
-            for (place, value) in [v, w, Some(at)].into_iter().enumerate() {
+            for (field_index, value) in [v, w, Some(second)].into_iter().enumerate() {
                 if let Some(value) = value {
-                    own[place] = Some(value);
-                    fields.push(format!("{}={value}i", FIELDS[place]));
+                    stored[field_index] = Some(value);
+                    fields.push(format!("{}={value}i", FIELDS[field_index]));
                 }
             }
             let fields = fields.join(",");
-            lines += &format!("m,host=h{host} {fields} {}000000000\n", START_S + at);
+            lines += &format!("m,host=h{host} {fields} {}000000000\n", START_S + second);
         }
     }
     lines
@@ -52,7 +52,7 @@ fn expected(
 ) -> Option<(u64, u64)> {
     let mut values = points
         .range((host, 0)..(host, until))
-        .filter_map(|((_, at), values)| Some((START_S + at, values[field]?)));
+        .filter_map(|((_, second), values)| Some((START_S + second, values[field]?)));
     match function {
         "first" => values.next(),
         "last" => values.next_back(),
@@ -63,29 +63,29 @@ fn expected(
     }
 }
 
-fn answer(client: &Client, statement: &str) -> Vec<(usize, u64, u64)> {
-    let answer = client.query("db", statement);
-    let series = answer["results"][0]["series"].as_array();
-    let found = series.into_iter().flatten().map(|series| {
+fn query_per_host(client: &Client, statement: &str) -> Vec<(usize, u64, u64)> {
+    let response = client.query("db", statement);
+    let series = response["results"][0]["series"].as_array();
+    let rows = series.into_iter().flatten().map(|series| {
         let host = series["tags"]["host"].as_str().expect("a host");
         let row = &series["values"][0];
         let time = row[0].as_u64().expect("a time") / 1_000_000_000;
         let host = host[1..].parse().expect("a number");
         (host, time, row[1].as_u64().expect("a value"))
     });
-    found.collect()
+    rows.collect()
 }
 
 #[test]
-fn ends_and_numbers_of_points_are_right_wherever_the_points_are() {
-    let mut random = Random::new(seed());
+fn first_last_and_count_are_correct_across_sources() {
+    let mut random = SplitMixRng::new(seed());
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1");
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
     let mut points = Points::new();
     for number in 0..LOADS {
-        let lines = load(&mut random, number, &mut points);
+        let lines = random_batch(&mut random, number, &mut points);
         client.write("db", &lines);
         // The last batch usually stays in memory.
         if number + 1 < LOADS {
@@ -97,19 +97,19 @@ fn ends_and_numbers_of_points_are_right_wherever_the_points_are() {
         }
     }
     for _ in 0..200 {
-        let place = random.below(FIELDS.len());
+        let field_index = random.below(FIELDS.len());
         let until = random.between(1, 260);
         let function = ["first", "last", "count"][random.below(3)];
         let statement = format!(
             "SELECT {function}({}) FROM m WHERE time < {}s GROUP BY host",
-            FIELDS[place],
+            FIELDS[field_index],
             START_S + until,
         );
         let expected = (0..HOSTS).filter_map(|host| {
-            let (time, value) = expected(&points, function, host, place, until)?;
+            let (time, value) = expected(&points, function, host, field_index, until)?;
             Some((host, time, value))
         });
         let expected: Vec<_> = expected.collect();
-        assert_eq!(answer(client, &statement), expected, "{statement}");
+        assert_eq!(query_per_host(client, &statement), expected, "{statement}");
     }
 }

@@ -3,15 +3,15 @@
 use std::io::Write;
 use std::time::Duration;
 
-use process_tests::raw::{Raw, RawReply};
+use process_tests::raw::{RawConnection, RawReply};
 use process_tests::{Node, Sandbox, wait};
 use serde_json::{Value, json};
 
 /// Sends bytes over a new connection and reads the first response.
-fn told(node: &Node, bytes: &[u8]) -> RawReply {
-    let mut connection = Raw::connect(node.address()).expect("a connection");
+fn exchange(node: &Node, bytes: &[u8]) -> RawReply {
+    let mut connection = RawConnection::connect(node.address()).expect("a connection");
     connection.send(bytes).expect("a server that reads");
-    connection.reply().expect("an answer")
+    connection.read_reply().expect("an answer")
 }
 
 fn get(target: &[u8]) -> Vec<u8> {
@@ -19,31 +19,38 @@ fn get(target: &[u8]) -> Vec<u8> {
 }
 
 /// Checks that a rejection is JSON with the usual headers.
-fn check_refusal(reply: &RawReply, status: u16, what: &str) {
-    assert_eq!(reply.status, status, "{what}: {reply:?}");
+fn assert_rejection(reply: &RawReply, status: u16, context: &str) {
+    assert_eq!(reply.status, status, "{context}: {reply:?}");
     let body: Value = serde_json::from_str(&reply.body)
-        .unwrap_or_else(|error| panic!("{what}: {error}: {reply:?}"));
-    assert!(body["error"].is_string(), "{what}: {reply:?}");
-    assert_eq!(reply.header("content-type"), "application/json", "{what}");
-    assert!(!reply.header("request-id").is_empty(), "{what}: {reply:?}");
+        .unwrap_or_else(|error| panic!("{context}: {error}: {reply:?}"));
+    assert!(body["error"].is_string(), "{context}: {reply:?}");
+    assert_eq!(
+        reply.header("content-type"),
+        "application/json",
+        "{context}"
+    );
+    assert!(
+        !reply.header("request-id").is_empty(),
+        "{context}: {reply:?}"
+    );
     assert!(
         reply.header("x-influxdb-version").starts_with("1."),
-        "{what}: {reply:?}"
+        "{context}: {reply:?}"
     );
 }
 
 /// InfluxDB 1.6.7 returns the same points for these requests, except for those with unencoded spaces.
 #[test]
-fn urls_that_are_made_by_hand_are_answered() {
+fn unencoded_urls_are_accepted() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
     node.client()
         .write("db", "m,h=a v=1 1\nm#1 v=4 4\nt\u{e4},h=b v=5 5");
     let rows = |target: &[u8]| {
-        let reply = told(&node, &get(target));
-        let shown = String::from_utf8_lossy(target);
-        assert_eq!(reply.status, 200, "{shown}: {reply:?}");
+        let reply = exchange(&node, &get(target));
+        let url = String::from_utf8_lossy(target);
+        assert_eq!(reply.status, 200, "{url}: {reply:?}");
         let document: Value = serde_json::from_str(&reply.body).expect("JSON");
         document["results"][0]["series"][0]["values"].clone()
     };
@@ -93,63 +100,63 @@ fn urls_that_are_made_by_hand_are_answered() {
     let body = "m v=9 9";
     let head = "POST /write?db=db&precision=ns&note=<\"|^> HTTP/1.1\r\nHost: x";
     let write = format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-    assert_eq!(told(&node, write.as_bytes()).status, 204);
+    assert_eq!(exchange(&node, write.as_bytes()).status, 204);
     node.stop();
 }
 
 #[test]
-fn a_head_may_have_as_many_bytes_as_the_configuration_says() {
+fn request_head_size_is_limited() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
     node.client().write("db", "m v=1 1");
-    let mut connection = Raw::connect(node.address()).unwrap();
+    let mut connection = RawConnection::connect(node.address()).unwrap();
     // The parameters after the long one must be read, too.
     for length in [60_000, 65_500, 66_000, 100_000, 130_000] {
         let filler = "x".repeat(length);
         let target = format!("/query?a={filler}&db=db&epoch=ns&q=SELECT+v+FROM+m+WHERE+v<2");
         let request = get(target.as_bytes());
         connection.send(&request).unwrap();
-        let reply = connection.reply().unwrap();
+        let reply = connection.read_reply().unwrap();
         assert_eq!(reply.status, 200, "{length}: {reply:?}");
         assert!(reply.body.contains("[[1,1]]"), "{length}: {}", reply.body);
         // The next request is not read as a continuation.
         let next = connection
-            .ask("GET", "/query?q=SHOW+DATABASES", "")
+            .request("GET", "/query?q=SHOW+DATABASES", "")
             .unwrap();
         assert!(next.body.contains("databases"), "{length}: {}", next.body);
     }
-    let many = "x".repeat(140_000);
-    let refused = told(&node, &get(format!("/query?q={many}").as_bytes()));
-    check_refusal(&refused, 431, "a head of 140,000 bytes");
+    let long_query = "x".repeat(140_000);
+    let rejection = exchange(&node, &get(format!("/query?q={long_query}").as_bytes()));
+    assert_rejection(&rejection, 431, "a head of 140,000 bytes");
     let path = "x".repeat(70_000);
-    let refused = told(&node, &get(format!("/{path}").as_bytes()));
-    check_refusal(&refused, 414, "a path of 70,000 bytes");
+    let rejection = exchange(&node, &get(format!("/{path}").as_bytes()));
+    assert_rejection(&rejection, 414, "a path of 70,000 bytes");
     let headers: String = (0..101).map(|n| format!("A{n}: b\r\n")).collect();
     let head = format!("GET /ping HTTP/1.1\r\n{headers}\r\n");
-    check_refusal(&told(&node, head.as_bytes()), 431, "101 headers");
+    assert_rejection(&exchange(&node, head.as_bytes()), 431, "101 headers");
     node.stop();
 }
 
 /// Credentials and queries are found in long URLs as well as in short ones.
 #[test]
-fn credentials_in_a_long_url_count() {
+fn credentials_in_long_url_are_checked() {
     let sandbox = Sandbox::new().with("auth", "enabled", "true");
     let node = sandbox.start();
     node.client()
         .run("CREATE USER admin WITH PASSWORD 'secret' WITH ALL PRIVILEGES");
     let filler = "x".repeat(80_000);
     let target = format!("/query?a={filler}&u=admin&p=secret&q=SHOW+DATABASES");
-    assert_eq!(told(&node, &get(target.as_bytes())).status, 200);
+    assert_eq!(exchange(&node, &get(target.as_bytes())).status, 200);
     let target = format!("/query?a={filler}&u=admin&p=wrong&q=SHOW+DATABASES");
-    assert_eq!(told(&node, &get(target.as_bytes())).status, 401);
+    assert_eq!(exchange(&node, &get(target.as_bytes())).status, 401);
     node.stop();
 }
 
 /// The server refuses everything that two parsers could interpret as different requests, and never reads the rest of
 /// the connection.
 #[test]
-fn what_can_be_read_in_two_ways_ends_the_connection() {
+fn ambiguous_request_closes_connection() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
@@ -168,12 +175,12 @@ fn what_can_be_read_in_two_ways_ends_the_connection() {
     ] {
         let request =
             format!("POST /write?db=db HTTP/1.1\r\nHost: x\r\n{fields}\r\n0\r\n\r\n{smuggled}");
-        let mut connection = Raw::connect(node.address()).unwrap();
+        let mut connection = RawConnection::connect(node.address()).unwrap();
         connection.send(request.as_bytes()).unwrap();
-        let reply = connection.reply().unwrap();
-        check_refusal(&reply, 400, fields);
+        let reply = connection.read_reply().unwrap();
+        assert_rejection(&reply, 400, fields);
         assert_eq!(reply.header("connection"), "close", "{fields}");
-        assert_eq!(connection.rest().unwrap(), "", "{fields}");
+        assert_eq!(connection.read_to_end().unwrap(), "", "{fields}");
     }
     for line in [
         "GET /ping",
@@ -182,18 +189,18 @@ fn what_can_be_read_in_two_ways_ends_the_connection() {
         "nonsense",
         "GET /ping HTTP/1.1\nHost: x\n",
     ] {
-        let reply = told(&node, format!("{line}\r\n\r\n").as_bytes());
-        check_refusal(&reply, 400, line);
+        let reply = exchange(&node, format!("{line}\r\n\r\n").as_bytes());
+        assert_rejection(&reply, 400, line);
     }
-    check_refusal(&told(&node, b"GET / HTTP/3.0\r\n\r\n"), 505, "HTTP/3.0");
+    assert_rejection(&exchange(&node, b"GET / HTTP/3.0\r\n\r\n"), 505, "HTTP/3.0");
     // A chunked body that becomes invalid is reported, too.
     let broken = "POST /write?db=db HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nabcdeX";
-    let mut connection = Raw::connect(node.address()).unwrap();
+    let mut connection = RawConnection::connect(node.address()).unwrap();
     connection
         .send(format!("{broken}{smuggled}").as_bytes())
         .unwrap();
-    check_refusal(&connection.reply().unwrap(), 400, broken);
-    assert_eq!(connection.rest().unwrap(), "");
+    assert_rejection(&connection.read_reply().unwrap(), 400, broken);
+    assert_eq!(connection.read_to_end().unwrap(), "");
     let databases = node.client().rows("", "SHOW DATABASES");
     assert_eq!(databases, [[json!("db")]]);
     node.stop();
@@ -201,27 +208,27 @@ fn what_can_be_read_in_two_ways_ends_the_connection() {
 
 /// A refused head does not discard earlier responses.
 #[test]
-fn answers_keep_their_order_when_a_head_is_refused() {
+fn rejected_head_keeps_pipelined_response_order() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let mut connection = Raw::connect(node.address()).unwrap();
+    let mut connection = RawConnection::connect(node.address()).unwrap();
     let requests =
         "GET /query?q=SHOW+DATABASES HTTP/1.1\r\n\r\nGET /ping HTTP/1.1\r\nA : b\r\n\r\n";
     connection.send(requests.as_bytes()).unwrap();
-    assert_eq!(connection.reply().unwrap().status, 200);
-    check_refusal(&connection.reply().unwrap(), 400, "the second");
-    assert_eq!(connection.rest().unwrap(), "");
+    assert_eq!(connection.read_reply().unwrap().status, 200);
+    assert_rejection(&connection.read_reply().unwrap(), 400, "the second");
+    assert_eq!(connection.read_to_end().unwrap(), "");
     node.stop();
 }
 
 #[test]
-fn a_head_that_does_not_come_to_its_end_is_told_so() {
+fn incomplete_head_times_out_with_408() {
     let sandbox = Sandbox::new().with("server", "header_timeout_secs", "1");
     let node = sandbox.start();
-    let mut connection = Raw::connect(node.address()).unwrap();
+    let mut connection = RawConnection::connect(node.address()).unwrap();
     connection.send(b"POST /write HTTP/1.1\r\nHo").unwrap();
-    check_refusal(&connection.reply().unwrap(), 408, "half a head");
-    assert_eq!(connection.rest().unwrap(), "");
+    assert_rejection(&connection.read_reply().unwrap(), 408, "half a head");
+    assert_eq!(connection.read_to_end().unwrap(), "");
     node.stop();
 }
 
@@ -236,7 +243,7 @@ fn body_bytes(node: &Node) -> f64 {
 }
 
 #[test]
-fn who_may_not_write_is_told_before_the_body_comes() {
+fn unauthorized_write_is_rejected_before_body() {
     let sandbox = Sandbox::new().with("auth", "enabled", "true");
     let node = sandbox.start();
     node.client()
@@ -245,8 +252,8 @@ fn who_may_not_write_is_told_before_the_body_comes() {
     let setup =
         "CREATE DATABASE db; CREATE USER reader WITH PASSWORD 'r'; GRANT READ ON db TO reader";
     let target = format!("/query?{admin}&q={}", process_tests::client::encode(setup));
-    let mut connection = Raw::connect(node.address()).unwrap();
-    assert_eq!(connection.ask("POST", &target, "").unwrap().status, 200);
+    let mut connection = RawConnection::connect(node.address()).unwrap();
+    assert_eq!(connection.request("POST", &target, "").unwrap().status, 200);
     for (target, status) in [
         ("/write?db=db".to_string(), 401),
         ("/write?db=db&u=admin&p=wrong".to_string(), 401),
@@ -260,33 +267,33 @@ fn who_may_not_write_is_told_before_the_body_comes() {
         (format!("/api/v2/write?bucket=db&precision=x&{admin}"), 400),
         (format!("/nowhere?{admin}"), 404),
     ] {
-        let mut connection = Raw::connect(node.address()).unwrap();
+        let mut connection = RawConnection::connect(node.address()).unwrap();
         let mut sender = connection.sender();
         // Only a part of the body. The client sends the rest after the response.
         let head = format!("POST {target} HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n");
         sender.write_all(head.as_bytes()).unwrap();
         sender.write_all(&[b'x'; 500_000]).unwrap();
-        let reply = connection.reply().unwrap();
+        let reply = connection.read_reply().unwrap();
         assert_eq!(reply.status, status, "{target}: {reply:?}");
         assert_eq!(body_bytes(&node), 0.0, "{target}");
         // If the client sends the body anyway, the connection remains usable.
         sender.write_all(&[b'x'; 500_000]).unwrap();
         assert_eq!(
-            connection.ask("GET", "/ping", "").unwrap().status,
+            connection.request("GET", "/ping", "").unwrap().status,
             204,
             "{target}"
         );
     }
     // Form parameters are in the body.
     let form = "POST /query?u=admin&p=secret HTTP/1.1\r\nHost: x\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 16\r\n\r\nq=SHOW+DATABASES";
-    let reply = told(&node, form.as_bytes());
+    let reply = exchange(&node, form.as_bytes());
     assert!(reply.body.contains("\"db\""), "{reply:?}");
     node.stop();
 }
 
 /// Responds without requesting the body. The connection is closed, because the client may send the body anyway.
 #[test]
-fn nobody_is_asked_for_a_body_in_vain() {
+fn rejected_request_gets_no_100_continue() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
@@ -304,35 +311,35 @@ fn nobody_is_asked_for_a_body_in_vain() {
         let request = format!(
             "POST {target} HTTP/1.1\r\nHost: x\r\nContent-Length: {length}\r\nExpect: 100-continue\r\n\r\n"
         );
-        let mut connection = Raw::connect(node.address()).unwrap();
+        let mut connection = RawConnection::connect(node.address()).unwrap();
         connection.send(request.as_bytes()).unwrap();
-        let reply = connection.reply().unwrap();
+        let reply = connection.read_reply().unwrap();
         assert_eq!(reply.status, status, "{target}: {reply:?}");
         assert_eq!(reply.header("connection"), "close", "{target}");
-        assert_eq!(connection.rest().unwrap(), "", "{target}");
+        assert_eq!(connection.read_to_end().unwrap(), "", "{target}");
     }
     // If nothing is wrong, the client is told to continue.
-    let mut connection = Raw::connect(node.address()).unwrap();
+    let mut connection = RawConnection::connect(node.address()).unwrap();
     let head = "POST /write?db=db HTTP/1.1\r\nHost: x\r\nContent-Length: 7\r\nExpect: 100-continue\r\n\r\n";
     connection.send(head.as_bytes()).unwrap();
-    assert_eq!(connection.reply().unwrap().status, 100);
+    assert_eq!(connection.read_reply().unwrap().status, 100);
     connection.send(b"m v=1 1").unwrap();
-    assert_eq!(connection.reply().unwrap().status, 204);
-    assert_eq!(connection.ask("GET", "/ping", "").unwrap().status, 204);
+    assert_eq!(connection.read_reply().unwrap().status, 204);
+    assert_eq!(connection.request("GET", "/ping", "").unwrap().status, 204);
     node.stop();
 }
 
 /// The rest of a refused body is read within limits. Meanwhile, its connection does not count as idle.
 #[test]
-fn a_refused_body_that_stands_still_ends_with_its_connection() {
+fn stalled_body_of_rejected_request_closes_connection() {
     let sandbox = Sandbox::new().with("server", "body_timeout_secs", "1");
     let node = sandbox.start();
-    let mut connection = Raw::connect(node.address()).unwrap();
+    let mut connection = RawConnection::connect(node.address()).unwrap();
     let head = "POST /write?db=nodb HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\nm v";
     connection.send(head.as_bytes()).unwrap();
-    assert_eq!(connection.reply().unwrap().status, 404);
+    assert_eq!(connection.read_reply().unwrap().status, 404);
     wait::until("the end of the connection", Duration::from_secs(30), || {
-        connection.rest().ok()
+        connection.read_to_end().ok()
     });
     node.stop();
 }

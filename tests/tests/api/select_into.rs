@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use process_tests::random::Random;
+use process_tests::random::SplitMixRng;
 use process_tests::{Client, Sandbox};
 use serde_json::json;
 
@@ -25,7 +25,7 @@ fn export(client: &Client, database: &str) -> BTreeSet<String> {
 }
 
 /// Points whose fields have a random type in each measurement and, if `varies`, in each shard group.
-fn random_points(random: &mut Random, varies: bool) -> BTreeSet<String> {
+fn random_points(random: &mut SplitMixRng, varies: bool) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     for (measurement, field) in (0..5).flat_map(|m| [(m, "value"), (m, "other")]) {
         let mut kind = random.below(4);
@@ -50,13 +50,13 @@ fn random_points(random: &mut Random, varies: bool) -> BTreeSet<String> {
 }
 
 #[test]
-fn copy_of_a_database_has_every_value_in_its_own_type() {
+fn database_copy_preserves_value_types() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     for seed in 1..=8 {
         let varies = seed % 2 == 0;
-        let points = random_points(&mut Random::new(seed), varies);
+        let points = random_points(&mut SplitMixRng::new(seed), varies);
         client.run("DROP DATABASE d; CREATE DATABASE d");
         client.write("d", &Vec::from_iter(points.iter().cloned()).join("\n"));
         let mut sources = vec!["/.*/", "m0, m1, /^m[2-4]/"];
@@ -75,7 +75,7 @@ fn copy_of_a_database_has_every_value_in_its_own_type() {
 }
 
 #[test]
-fn aggregates_keep_types_skip_unsuitable_fields_and_fit_existing_targets() {
+fn aggregates_keep_types_skip_unsuitable_fields_and_fit_targets() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

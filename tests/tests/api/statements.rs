@@ -13,7 +13,7 @@ fn list(node: &Node, parameters: &str) -> Vec<Value> {
     document["statements"].as_array().expect("a list").clone()
 }
 
-fn prepared(sandbox: &Sandbox) -> Node {
+fn start_with_data(sandbox: &Sandbox) -> Node {
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     node.client().write("d", "m,t=a v=1 1\nm,t=b v=2 2");
@@ -22,8 +22,8 @@ fn prepared(sandbox: &Sandbox) -> Node {
 
 /// This applies to every scan by ClickHouse: the query starts as a short one, is abandoned and restarted.
 #[test]
-fn a_query_that_turns_out_to_be_long_is_one_statement() {
-    let node = prepared(&Sandbox::new().with("query", "executor", "\"clickhouse\""));
+fn restarted_long_query_counts_as_one_statement() {
+    let node = start_with_data(&Sandbox::new().with("query", "executor", "\"clickhouse\""));
     let rows = node
         .client()
         .rows("d", "SELECT v FROM m; SELECT v FROM m LIMIT 1");
@@ -32,13 +32,17 @@ fn a_query_that_turns_out_to_be_long_is_one_statement() {
     let counts: Vec<&Value> = entries.iter().map(|entry| &entry["exec_count"]).collect();
     assert_eq!(counts, [&json!(1), &json!(1)], "{entries:?}");
     let metrics = node.client().get("/metrics");
-    let counted = "hyperbytedb_query_statements_total{statement=\"select\"} 2\n";
-    assert!(metrics.text().contains(counted), "{}", metrics.text());
+    let expected_metric = "hyperbytedb_query_statements_total{statement=\"select\"} 2\n";
+    assert!(
+        metrics.text().contains(expected_metric),
+        "{}",
+        metrics.text()
+    );
 }
 
 #[test]
-fn statements_of_one_shape_are_one_entry_with_their_numbers() {
-    let node = prepared(&Sandbox::new());
+fn statements_of_same_shape_share_one_entry() {
+    let node = start_with_data(&Sandbox::new());
     let client = node.client();
     for tag in ["a", "b", "c"] {
         let _rows = client.query("d", &format!("SELECT v FROM m WHERE t = '{tag}'"));
@@ -65,8 +69,8 @@ fn statements_of_one_shape_are_one_entry_with_their_numbers() {
     let _none = client.query("e", "SELECT v FROM m WHERE t = 'a'");
     assert_eq!(list(&node, "stmt_type=select").len(), 2);
     assert_eq!(list(&node, "sort_by=count&limit=1")[0]["exec_count"], 3);
-    let wrong = client.get("/api/v1/statements?sort_by=colour");
-    assert_eq!(wrong.status, 400);
+    let invalid_sort = client.get("/api/v1/statements?sort_by=colour");
+    assert_eq!(invalid_sort.status, 400);
     let reset = client
         .send("DELETE", "/api/v1/statements", &[], ())
         .unwrap();
@@ -75,8 +79,8 @@ fn statements_of_one_shape_are_one_entry_with_their_numbers() {
 }
 
 #[test]
-fn failures_are_counted_with_their_last_error() {
-    let node = prepared(&Sandbox::new());
+fn failures_are_counted_with_last_error() {
+    let node = start_with_data(&Sandbox::new());
     let client = node.client();
     for name in ["x", "y"] {
         let text = format!("SELECT v FROM nosuch..m WHERE t = '{name}'");
@@ -108,10 +112,10 @@ fn failures_are_counted_with_their_last_error() {
 
 #[test]
 fn many_distinct_statements_stay_within_bounds() {
-    let node = prepared(&Sandbox::new());
-    for hundred in 0..1000 {
+    let node = start_with_data(&Sandbox::new());
+    for batch in 0..1000 {
         let statements: Vec<String> = (0..100)
-            .map(|one| format!("SELECT v FROM m{hundred}_{one}"))
+            .map(|index| format!("SELECT v FROM m{batch}_{index}"))
             .collect();
         let _empty = node.client().query("d", &statements.join(";"));
     }
@@ -124,8 +128,8 @@ fn many_distinct_statements_stay_within_bounds() {
 }
 
 #[test]
-fn switched_off_the_list_is_empty() {
-    let node = prepared(&Sandbox::new().with("statement_summary", "enabled", "false"));
+fn disabled_summary_is_empty() {
+    let node = start_with_data(&Sandbox::new().with("statement_summary", "enabled", "false"));
     let _rows = node.client().query("d", "SELECT v FROM m");
     assert!(list(&node, "").is_empty());
     let reset = node.client().send("DELETE", "/api/v1/statements", &[], ());
@@ -133,9 +137,9 @@ fn switched_off_the_list_is_empty() {
 }
 
 #[test]
-fn slow_statements_are_logged_without_their_literals() {
+fn slow_statements_are_logged_without_literals() {
     let sandbox = Sandbox::new().with("logging", "slow_query_ms", "1");
-    let node = prepared(&sandbox);
+    let node = start_with_data(&sandbox);
     let slow = "SELECT count(v) FROM m WHERE t = 'a' AND time >= 0 AND time < 300000s GROUP BY time(1s) fill(0)";
     let _rows = node.client().query("d", slow);
     let digest = list(&node, "stmt_type=select")[0]["digest"].clone();
@@ -185,12 +189,12 @@ const SECRETS: &[&str] = &[
 ];
 
 #[test]
-fn no_password_is_kept_or_logged() {
+fn passwords_are_never_stored_or_logged() {
     let sandbox =
         Sandbox::new()
             .with("logging", "slow_query_ms", "1")
             .with("logging", "level", "\"debug\"");
-    let node = prepared(&sandbox);
+    let node = start_with_data(&sandbox);
     for text in SECRETS {
         for method in ["POST", "GET"] {
             let target = format!("/query?db=d&q={}&u=root&p=hunter2", encode(text));

@@ -6,9 +6,9 @@ use std::time::Duration;
 use process_tests::{Client, Sandbox, wait};
 use serde_json::{Value, json};
 
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-fn listening() -> Sandbox {
+fn udp_sandbox() -> Sandbox {
     Sandbox::new()
         .with("udp", "enabled", "true")
         .with("udp", "bind_address", "\"127.0.0.1:0\"")
@@ -22,7 +22,7 @@ fn sender(sandbox: &Sandbox) -> UdpSocket {
 }
 
 /// A counter of the listener.
-fn counted(client: &Client, name: &str) -> u64 {
+fn counter(client: &Client, name: &str) -> u64 {
     let vars = client.get("/debug/vars").json();
     let group = vars
         .as_object()
@@ -40,50 +40,50 @@ fn rows(client: &Client, database: &str, query: &str) -> Vec<Value> {
 }
 
 #[test]
-fn datagrams_become_points_of_a_database_made_for_them() {
-    let sandbox = listening();
+fn datagrams_are_stored_in_auto_created_database() {
+    let sandbox = udp_sandbox();
     let node = sandbox.start();
     let (client, socket) = (node.client(), sender(&sandbox));
     for n in 0..200 {
         let lines = format!("m,host=a v={n} {n}\nm,host=b v={n},text=\"x\" {n}\n");
         socket.send(lines.as_bytes()).unwrap();
         // The system drops datagrams while the socket's buffer is full.
-        wait::until("the datagram", LIMIT, || {
-            (counted(client, "pointsRx") == 2 * (n + 1)).then_some(())
+        wait::until("the datagram", TIMEOUT, || {
+            (counter(client, "pointsRx") == 2 * (n + 1)).then_some(())
         });
     }
-    let found = wait::until("the points", LIMIT, || {
-        let found = rows(client, "udp", "SELECT count(v), count(text), sum(v) FROM m");
-        (found.first()?[1] == json!(400)).then_some(found)
+    let result = wait::until("the points", TIMEOUT, || {
+        let result = rows(client, "udp", "SELECT count(v), count(text), sum(v) FROM m");
+        (result.first()?[1] == json!(400)).then_some(result)
     });
-    assert_eq!(found, [json!([0, 400, 200, 39_800])]);
-    wait::until("the counters", LIMIT, || {
-        (counted(client, "pointsTx") == 400).then_some(())
+    assert_eq!(result, [json!([0, 400, 200, 39_800])]);
+    wait::until("the counters", TIMEOUT, || {
+        (counter(client, "pointsTx") == 400).then_some(())
     });
-    assert!(counted(client, "batchesTx") <= 200);
-    assert_eq!(counted(client, "pointsDropped"), 0);
-    let shown = client.query("", "SHOW STATS FOR 'udp'")["results"][0]["series"][0].clone();
-    assert_eq!(shown["name"], json!("udp"));
-    assert_eq!(shown["tags"]["bind"], json!(sandbox.udp_address()));
+    assert!(counter(client, "batchesTx") <= 200);
+    assert_eq!(counter(client, "pointsDropped"), 0);
+    let stats = client.query("", "SHOW STATS FOR 'udp'")["results"][0]["series"][0].clone();
+    assert_eq!(stats["name"], json!("udp"));
+    assert_eq!(stats["tags"]["bind"], json!(sandbox.udp_address()));
 }
 
 /// A point without a time gets its time of arrival, so two such points remain separate.
 #[test]
-fn points_without_a_time_stay_apart() {
-    let sandbox = listening();
+fn points_without_timestamp_stay_distinct() {
+    let sandbox = udp_sandbox();
     let node = sandbox.start();
     let socket = sender(&sandbox);
     for n in 0..5 {
         socket.send(format!("m v={n}").as_bytes()).unwrap();
     }
-    wait::until("five points", LIMIT, || {
+    wait::until("five points", TIMEOUT, || {
         (rows(node.client(), "udp", "SELECT v FROM m").len() == 5).then_some(())
     });
 }
 
 #[test]
-fn bad_datagrams_are_counted_and_stop_nothing() {
-    let sandbox = listening();
+fn bad_datagrams_are_counted_and_skipped() {
+    let sandbox = udp_sandbox();
     let node = sandbox.start();
     let (client, socket) = (node.client(), sender(&sandbox));
     client.run("CREATE DATABASE udp");
@@ -101,24 +101,24 @@ fn bad_datagrams_are_counted_and_stop_nothing() {
     }
     // The valid lines of a datagram are stored.
     socket.send(b"m v=\nm v=3 3").unwrap();
-    wait::until("the good point", LIMIT, || {
+    wait::until("the good point", TIMEOUT, || {
         (rows(client, "udp", "SELECT v FROM m").len() == 2).then_some(())
     });
-    assert_eq!(counted(client, "pointsParseFail"), 4);
+    assert_eq!(counter(client, "pointsParseFail"), 4);
     // A field type conflict, and a tag named time.
-    wait::until("two dropped points", LIMIT, || {
-        (counted(client, "pointsDropped") == 2).then_some(())
+    wait::until("two dropped points", TIMEOUT, || {
+        (counter(client, "pointsDropped") == 2).then_some(())
     });
     client.run("DROP DATABASE udp");
-    wait::until("a new database", LIMIT, || {
+    wait::until("a new database", TIMEOUT, || {
         socket.send(b"m v=4 4").unwrap();
         (rows(client, "udp", "SELECT v FROM m") == [json!([4, 4])]).then_some(())
     });
 }
 
 #[test]
-fn precision_and_policy_come_from_the_configuration() {
-    let sandbox = listening()
+fn precision_and_policy_come_from_config() {
+    let sandbox = udp_sandbox()
         .with("udp", "precision", "\"s\"")
         .with("udp", "database", "\"db\"")
         .with("udp", "retention_policy", "\"week\"");
@@ -127,16 +127,16 @@ fn precision_and_policy_come_from_the_configuration() {
     client
         .run("CREATE DATABASE db; CREATE RETENTION POLICY week ON db DURATION 5200w REPLICATION 1");
     socket.send(b"m v=1 1700000000").unwrap();
-    let found = wait::until("the point", LIMIT, || {
+    let result = wait::until("the point", TIMEOUT, || {
         Some(rows(client, "db", "SELECT v FROM week.m")).filter(|rows| !rows.is_empty())
     });
-    assert_eq!(found, [json!([1_700_000_000_000_000_000_i64, 1])]);
+    assert_eq!(result, [json!([1_700_000_000_000_000_000_i64, 1])]);
 }
 
 /// Datagrams that arrived before the stop are stored.
 #[test]
-fn a_stop_stores_what_has_arrived() {
-    let sandbox = listening().with("udp", "batch_timeout", "\"1h\"");
+fn shutdown_stores_received_datagrams() {
+    let sandbox = udp_sandbox().with("udp", "batch_timeout", "\"1h\"");
     let node = sandbox.start();
     let socket = sender(&sandbox);
     for n in 0..50 {
@@ -151,13 +151,13 @@ fn a_stop_stores_what_has_arrived() {
 }
 
 #[test]
-fn mistakes_of_the_section_are_told() {
+fn invalid_udp_settings_are_reported() {
     let sandbox = Sandbox::new()
         .with("udp", "bind_address", "\"nowhere\"")
         .with("udp", "precision", "\"x\"")
         .with("udp", "batch_timeout", "\"soon\"")
         .with("udp", "batch_size", "0");
-    let output = sandbox.run_to_end().output;
+    let output = sandbox.run_until_exit().output;
     for key in ["bind_address", "precision", "batch_timeout", "batch_size"] {
         assert!(output.contains(&format!("udp.{key}: ")), "{key}: {output}");
     }

@@ -7,7 +7,7 @@ use process_tests::{Sandbox, node};
 use serde_json::json;
 
 #[test]
-fn a_write_on_the_socket_is_a_write() {
+fn unix_socket_accepts_writes() {
     let sandbox = Sandbox::new();
     let path = sandbox.path().join("run/db.sock");
     let sandbox = sandbox.with("server", "unix_socket_enabled", "true").with(
@@ -20,9 +20,9 @@ fn a_write_on_the_socket_is_a_write() {
     let mut stream = UnixStream::connect(&path).unwrap();
     let request = "POST /write?db=db HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n7\r\nm v=1 1\r\n0\r\n\r\n";
     stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 204 "), "{answer}");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 204 "), "{response}");
     assert_eq!(
         node.client().rows("db", "SELECT v FROM m"),
         [[json!(1), json!(1)]]

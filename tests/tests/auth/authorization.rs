@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use process_tests::https::{Authority, FAST, Https};
+use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND, HttpsClient};
 use process_tests::node::quoted;
 use process_tests::{Client, Sandbox, wait};
 use serde_json::Value;
@@ -15,15 +15,15 @@ const USERS: [(&str, &str); 5] = [
     ("both", "GRANT ALL ON db TO both"),
     ("admin", ""),
 ];
-/// The indexes of the columns in [`ROWS`]: no credentials, a wrong password, then the users.
+/// The indexes of the columns in [`ROUTE_CASES`]: no credentials, a wrong password, then the users.
 const ANONYMOUS: usize = 0;
-const WRONG: usize = 1;
+const WRONG_PASSWORD: usize = 1;
 
 /// Method, target, body, and the status for each of: no credentials, a wrong password, nobody, reader, writer, both,
 /// admin.
-type Row = (&'static str, &'static str, &'static str, [u16; 7]);
+type RouteCase = (&'static str, &'static str, &'static str, [u16; 7]);
 
-const ROWS: &[Row] = &[
+const ROUTE_CASES: &[RouteCase] = &[
     ("GET", "/ping", "", [204; 7]),
     ("GET", "/health", "", [200; 7]),
     ("GET", "/ready", "", [200; 7]),
@@ -176,19 +176,19 @@ fn sandbox() -> Sandbox {
         .with("auth", "jwt_secret", "\"sekrit\"")
 }
 
-fn basic(user: &str) -> String {
+fn token_for(user: &str) -> String {
     format!("Token {user}:pw-{user}")
 }
 
 /// A response, independent of the transport.
-struct Answer {
+struct AuthResponse {
     status: u16,
     /// The response asks for credentials.
     challenge: bool,
     body: String,
 }
 
-impl Answer {
+impl AuthResponse {
     fn text(&self) -> String {
         self.body.clone()
     }
@@ -199,15 +199,27 @@ impl Answer {
 }
 
 /// A way to send requests to a node.
-trait Door {
-    fn ask(&self, method: &str, target: &str, headers: &[(&str, &str)], body: &str) -> Answer;
+trait Transport {
+    fn request(
+        &self,
+        method: &str,
+        target: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> AuthResponse;
 }
 
-impl Door for Client {
-    fn ask(&self, method: &str, target: &str, headers: &[(&str, &str)], body: &str) -> Answer {
+impl Transport for Client {
+    fn request(
+        &self,
+        method: &str,
+        target: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> AuthResponse {
         let reply = self.send(method, target, headers, body);
         let reply = reply.unwrap_or_else(|error| panic!("{method} {target}: {error}"));
-        Answer {
+        AuthResponse {
             status: reply.status,
             challenge: reply.headers.contains_key("www-authenticate"),
             body: reply.text(),
@@ -215,20 +227,31 @@ impl Door for Client {
     }
 }
 
-impl Door for Https {
-    fn ask(&self, method: &str, target: &str, headers: &[(&str, &str)], body: &str) -> Answer {
+impl Transport for HttpsClient {
+    fn request(
+        &self,
+        method: &str,
+        target: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> AuthResponse {
         let reply = self.send(method, target, headers, body);
         let reply = reply.unwrap_or_else(|error| panic!("{method} {target}: {error}"));
-        let asks = |(name, _): &(String, String)| name == "www-authenticate";
-        Answer {
+        let is_challenge = |(name, _): &(String, String)| name == "www-authenticate";
+        AuthResponse {
             status: reply.status,
-            challenge: reply.headers.iter().any(asks),
+            challenge: reply.headers.iter().any(is_challenge),
             body: reply.body,
         }
     }
 }
 
-fn run_as(door: &dyn Door, authorization: &str, database: &str, text: &str) -> Answer {
+fn run_as(
+    transport: &dyn Transport,
+    authorization: &str,
+    database: &str,
+    text: &str,
+) -> AuthResponse {
     let target = format!(
         "/query?db={}&q={}",
         process_tests::client::encode(database),
@@ -240,12 +263,12 @@ fn run_as(door: &dyn Door, authorization: &str, database: &str, text: &str) -> A
     } else {
         &headers[..]
     };
-    door.ask("POST", &target, headers, "")
+    transport.request("POST", &target, headers, "")
 }
 
 /// Executes statements as admin; panics if one fails.
-fn admin(door: &dyn Door, text: &str) -> Value {
-    let reply = run_as(door, &basic("admin"), "db", text);
+fn run_as_admin(transport: &dyn Transport, text: &str) -> Value {
+    let reply = run_as(transport, &token_for("admin"), "db", text);
     assert_eq!(reply.status, 200, "{text}: {}", reply.text());
     let results = reply.json();
     assert!(
@@ -256,25 +279,25 @@ fn admin(door: &dyn Door, text: &str) -> Value {
     results
 }
 
-fn populate(client: &dyn Door) {
-    let first = "CREATE USER admin WITH PASSWORD 'pw-admin' WITH ALL PRIVILEGES";
-    assert_eq!(run_as(client, "", "", first).status, 200);
-    admin(client, "CREATE DATABASE db; CREATE DATABASE other");
+fn populate(client: &dyn Transport) {
+    let create_admin = "CREATE USER admin WITH PASSWORD 'pw-admin' WITH ALL PRIVILEGES";
+    assert_eq!(run_as(client, "", "", create_admin).status, 200);
+    run_as_admin(client, "CREATE DATABASE db; CREATE DATABASE other");
     for (user, grant) in USERS {
         if user != "admin" {
-            admin(
+            run_as_admin(
                 client,
                 &format!("CREATE USER {user} WITH PASSWORD 'pw-{user}'"),
             );
         }
         if !grant.is_empty() {
-            admin(client, grant);
+            run_as_admin(client, grant);
         }
     }
 }
 
 #[test]
-fn before_there_is_an_admin_only_an_admin_can_be_created() {
+fn only_admin_creation_is_allowed_before_first_admin() {
     let sandbox = sandbox();
     let node = sandbox.start();
     for text in [
@@ -291,25 +314,26 @@ fn before_there_is_an_admin_only_an_admin_can_be_created() {
         );
     }
     populate(node.client());
-    let again = "CREATE USER other WITH PASSWORD 'x' WITH ALL PRIVILEGES";
-    assert_eq!(run_as(node.client(), "", "", again).status, 401);
+    let second_admin = "CREATE USER other WITH PASSWORD 'x' WITH ALL PRIVILEGES";
+    assert_eq!(run_as(node.client(), "", "", second_admin).status, 401);
 }
 
 #[test]
-fn every_route_is_for_whom_it_is_meant_over_https_before_and_after_a_crash() {
+fn routes_enforce_privileges_over_https_across_crash() {
     let mut sandbox = sandbox();
-    let authority = Authority::new(sandbox.path(), "root");
-    let pair = authority.pair(sandbox.path(), "node", FAST);
+    let authority = CertificateAuthority::new(sandbox.path(), "root");
+    let pair = authority.issue(sandbox.path(), "node", FASTEST_KEY_KIND);
     sandbox.set("server", "tls_enabled", "true");
     sandbox.set("server", "tls_cert_path", &quoted(&pair.certificate));
     sandbox.set("server", "tls_key_path", &quoted(&pair.key));
     let mut node = sandbox.start();
-    let door = |url: &str| Https::new(url.trim_start_matches("https://"), &authority, None);
-    populate(&door(node.url()));
+    let connect =
+        |url: &str| HttpsClient::new(url.trim_start_matches("https://"), &authority, None);
+    populate(&connect(node.url()));
     for round in ["before", "after"] {
-        let door = door(node.url());
-        check_routes(&door, round);
-        check_statements(&door, round);
+        let transport = connect(node.url());
+        check_routes(&transport, round);
+        check_statements(&transport, round);
         node.kill();
         node = sandbox.start();
     }
@@ -319,19 +343,19 @@ fn every_route_is_for_whom_it_is_meant_over_https_before_and_after_a_crash() {
     }
 }
 
-fn check_routes(door: &dyn Door, round: &str) {
-    for (method, target, body, statuses) in ROWS {
+fn check_routes(transport: &dyn Transport, round: &str) {
+    for (method, target, body, statuses) in ROUTE_CASES {
         for (column, expected) in statuses.iter().enumerate() {
             let authorization = match column {
                 ANONYMOUS => String::new(),
-                WRONG => "Token admin:guess".to_string(),
-                user => basic(USERS[user - 2].0),
+                WRONG_PASSWORD => "Token admin:guess".to_string(),
+                user => token_for(USERS[user - 2].0),
             };
             let mut headers = vec![("Content-Type", "text/plain")];
             if !authorization.is_empty() {
                 headers.push(("Authorization", authorization.as_str()));
             }
-            let reply = door.ask(method, target, &headers, body);
+            let reply = transport.request(method, target, &headers, body);
             assert_eq!(
                 reply.status,
                 *expected,
@@ -350,16 +374,20 @@ fn check_routes(door: &dyn Door, round: &str) {
     }
 }
 
-fn check_statements(door: &dyn Door, round: &str) {
-    for (text, may) in STATEMENTS {
+fn check_statements(transport: &dyn Transport, round: &str) {
+    for (text, allowed_users) in STATEMENTS {
         for (user, _) in USERS {
             let letter = &user[..1];
             // This statement would change the data of later tests, so it runs last and is left out here.
             if user == "admin" && text.contains("DROP DATABASE") {
                 continue;
             }
-            let reply = run_as(door, &basic(user), "db", text);
-            let expected = if may.contains(letter) { 200 } else { 403 };
+            let reply = run_as(transport, &token_for(user), "db", text);
+            let expected = if allowed_users.contains(letter) {
+                200
+            } else {
+                403
+            };
             assert_eq!(
                 reply.status,
                 expected,
@@ -372,45 +400,49 @@ fn check_statements(door: &dyn Door, round: &str) {
 }
 
 #[test]
-fn a_new_password_a_dropped_user_and_a_revoked_right_count_at_once() {
+fn password_and_privilege_changes_apply_immediately() {
     let sandbox = sandbox();
     let node = sandbox.start();
     populate(node.client());
     let client = node.client();
     let status =
         |authorization: &str| run_as(client, authorization, "db", "SELECT v FROM m").status;
-    assert_eq!(status(&basic("reader")), 200);
-    admin(client, "SET PASSWORD FOR reader = 'new'");
-    assert_eq!(status(&basic("reader")), 401);
+    assert_eq!(status(&token_for("reader")), 200);
+    run_as_admin(client, "SET PASSWORD FOR reader = 'new'");
+    assert_eq!(status(&token_for("reader")), 401);
     assert_eq!(status("Token reader:new"), 200);
-    admin(client, "REVOKE READ ON db FROM reader");
+    run_as_admin(client, "REVOKE READ ON db FROM reader");
     assert_eq!(status("Token reader:new"), 403);
-    admin(client, "GRANT ALL ON db TO reader");
+    run_as_admin(client, "GRANT ALL ON db TO reader");
     // A new password does not change the privileges.
-    admin(client, "SET PASSWORD FOR reader = 'newer'");
+    run_as_admin(client, "SET PASSWORD FOR reader = 'newer'");
     assert_eq!(status("Token reader:newer"), 200);
-    admin(client, "DROP USER reader");
+    run_as_admin(client, "DROP USER reader");
     assert_eq!(status("Token reader:newer"), 401);
 }
 
 #[test]
-fn lists_show_what_their_reader_may_see() {
+fn listings_are_filtered_by_privileges() {
     let sandbox = sandbox();
     let node = sandbox.start();
     populate(node.client());
     let client = node.client();
-    let body = |user: &str, text: &str| run_as(client, &basic(user), "db", text).text();
-    for (user, seen) in [("nobody", false), ("reader", true), ("writer", true)] {
+    let body = |user: &str, text: &str| run_as(client, &token_for(user), "db", text).text();
+    for (user, is_visible) in [("nobody", false), ("reader", true), ("writer", true)] {
         let databases = body(user, "SHOW DATABASES");
-        assert_eq!(databases.contains("\"db\""), seen, "{user}: {databases}");
+        assert_eq!(
+            databases.contains("\"db\""),
+            is_visible,
+            "{user}: {databases}"
+        );
         assert!(!databases.contains("other"), "{user}: {databases}");
     }
     let query = "BEGIN SELECT mean(v) INTO n FROM m GROUP BY time(1h) END";
-    admin(
+    run_as_admin(
         client,
         &format!("CREATE CONTINUOUS QUERY seen ON db {query}"),
     );
-    admin(
+    run_as_admin(
         client,
         &format!("CREATE CONTINUOUS QUERY hidden ON other {query}"),
     );
@@ -419,7 +451,7 @@ fn lists_show_what_their_reader_may_see() {
         queries.contains("seen") && !queries.contains("hidden"),
         "{queries}"
     );
-    let headers = [("Authorization", basic("reader"))];
+    let headers = [("Authorization", token_for("reader"))];
     let headers: Vec<(&str, &str)> = headers.iter().map(|(k, v)| (*k, v.as_str())).collect();
     let buckets = client
         .send("GET", "/api/v2/buckets", &headers, ())
@@ -432,7 +464,7 @@ fn lists_show_what_their_reader_may_see() {
 }
 
 #[test]
-fn a_continuous_query_gets_no_further_than_its_owner() {
+fn continuous_query_runs_with_owner_privileges() {
     let sandbox = sandbox();
     let node = sandbox.start();
     populate(node.client());
@@ -441,41 +473,41 @@ fn a_continuous_query_gets_no_further_than_its_owner() {
         let text = format!(
             "CREATE CONTINUOUS QUERY of_{user} ON db BEGIN SELECT count(v) INTO {into} FROM m GROUP BY time(1s) END"
         );
-        assert_eq!(run_as(client, &basic(user), "db", &text).status, 200);
+        assert_eq!(run_as(client, &token_for(user), "db", &text).status, 200);
     };
-    admin(client, "GRANT ALL ON db TO reader");
+    run_as_admin(client, "GRANT ALL ON db TO reader");
     create("reader", "forbidden");
-    admin(client, "GRANT READ ON db TO reader");
+    run_as_admin(client, "GRANT READ ON db TO reader");
     create("both", "allowed");
     // Write current points until an interval of one second with points has ended.
     wait::until(
         "the authorized query has run",
         Duration::from_secs(30),
         || {
-            let headers = [("Authorization", basic("both"))];
+            let headers = [("Authorization", token_for("both"))];
             let headers: Vec<(&str, &str)> =
                 headers.iter().map(|(k, v)| (*k, v.as_str())).collect();
             let written = client.send("POST", "/write?db=db", &headers, "m v=1");
             assert_eq!(written.expect("an answer").status, 204);
-            let seen = run_as(client, &basic("both"), "db", "SHOW MEASUREMENTS").text();
-            seen.contains("allowed").then_some(())
+            let measurements = run_as(client, &token_for("both"), "db", "SHOW MEASUREMENTS").text();
+            measurements.contains("allowed").then_some(())
         },
     );
     wait::until("the log names the other", Duration::from_secs(30), || {
         let log = sandbox.log();
-        let refused = log
+        let failure = log
             .lines()
             .find(|line| line.contains("continuous query failed"))?;
-        (refused.contains("of_reader") && refused.contains("requires WRITE on db")).then_some(())
+        (failure.contains("of_reader") && failure.contains("requires WRITE on db")).then_some(())
     });
-    let seen = run_as(client, &basic("both"), "db", "SHOW MEASUREMENTS").text();
-    assert!(!seen.contains("forbidden"), "{seen}");
+    let measurements = run_as(client, &token_for("both"), "db", "SHOW MEASUREMENTS").text();
+    assert!(!measurements.contains("forbidden"), "{measurements}");
 }
 
 #[test]
-fn a_forged_mark_of_replication_is_refused() {
-    let mark = ("X-Hyperbytedb-Replicated", "true");
-    let writer = basic("writer");
+fn forged_replication_header_is_rejected() {
+    let replicated_header = ("X-Hyperbytedb-Replicated", "true");
+    let writer = token_for("writer");
     let sandbox = sandbox().with("cluster", "secret", "\"between us\"");
     let node = sandbox.start();
     populate(node.client());
@@ -488,16 +520,22 @@ fn a_forged_mark_of_replication_is_refused() {
     let authorized = ("Authorization", writer.as_str());
     let secret = |text| ("X-Hyperbytedb-Cluster-Secret", text);
     assert_eq!(write(&[authorized]), 204);
-    assert_eq!(write(&[authorized, mark]), 403);
-    assert_eq!(write(&[authorized, mark, secret("guess")]), 403);
-    assert_eq!(write(&[authorized, mark, secret("between us")]), 204);
+    assert_eq!(write(&[authorized, replicated_header]), 403);
+    assert_eq!(
+        write(&[authorized, replicated_header, secret("guess")]),
+        403
+    );
+    assert_eq!(
+        write(&[authorized, replicated_header, secret("between us")]),
+        204
+    );
     // Without a secret and authentication, everybody counts as a peer.
-    let open = Sandbox::new();
-    let node = open.start();
+    let unsecured = Sandbox::new();
+    let node = unsecured.start();
     let _created = node.client().query("", "CREATE DATABASE db");
     let reply = node
         .client()
-        .send("POST", "/write?db=db", &[mark], "m v=1 1");
+        .send("POST", "/write?db=db", &[replicated_header], "m v=1 1");
     assert_eq!(reply.expect("an answer").status, 204);
     assert_eq!(node.client().rows("db", "SELECT v FROM m").len(), 1);
 }

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use process_tests::client::encode;
-use process_tests::cluster::HEAL;
+use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Client, Cluster, Node, Reply, Sandbox, wait};
 
 const SWAP: &str = "ALTER DATABASE mine RENAME TO spare; ALTER DATABASE secret RENAME TO mine";
@@ -77,10 +77,10 @@ impl PendingRequest {
 }
 
 #[test]
-fn request_with_a_late_body_cannot_use_the_database_that_took_its_name() {
+fn late_body_cannot_access_swapped_database() {
     let sandbox = sandbox();
     let node = start(&sandbox);
-    let all = r#"{"start":"1970-01-01T00:00:00Z","stop":"2000-01-01T00:00:00Z"}"#;
+    let delete_all = r#"{"start":"1970-01-01T00:00:00Z","stop":"2000-01-01T00:00:00Z"}"#;
     let pending = [
         ("/query?db=mine", "q=SELECT+*+FROM+m"),
         ("/query?db=mine", "q=SHOW+SERIES"),
@@ -88,7 +88,7 @@ fn request_with_a_late_body_cannot_use_the_database_that_took_its_name() {
         ("/write?db=mine", "m v=\"forged\" 1"),
         ("/api/v2/write?bucket=mine", "m v=\"forged\" 1"),
         ("/api/v1/import?db=mine", "m v=\"forged\" 1"),
-        ("/api/v2/delete?bucket=mine", all),
+        ("/api/v2/delete?bucket=mine", delete_all),
     ]
     .map(|(target, body)| PendingRequest::begin(&node, &format!("{target}&u=guest&p=p"), body));
     run(&node, SWAP);
@@ -99,7 +99,7 @@ fn request_with_a_late_body_cannot_use_the_database_that_took_its_name() {
 }
 
 #[test]
-fn late_request_of_a_dropped_user_is_refused_although_the_name_exists_again() {
+fn late_request_of_dropped_and_recreated_user_is_rejected() {
     let sandbox = sandbox();
     let node = start(&sandbox);
     let pending = PendingRequest::begin(&node, "/query?u=guest&p=p", "q=SELECT+*+FROM+secret..m");
@@ -111,7 +111,7 @@ fn late_request_of_a_dropped_user_is_refused_although_the_name_exists_again() {
 }
 
 #[test]
-fn late_request_cannot_create_a_second_first_admin() {
+fn late_request_cannot_create_second_first_admin() {
     let sandbox = sandbox();
     let node = sandbox.start();
     let create = |name| format!("CREATE USER {name} WITH PASSWORD 'p' WITH ALL PRIVILEGES");
@@ -130,7 +130,7 @@ fn late_request_cannot_create_a_second_first_admin() {
 }
 
 #[test]
-fn statement_behind_a_slowly_read_result_cannot_use_the_database_that_took_its_name() {
+fn queued_statement_cannot_access_swapped_database() {
     let sandbox = sandbox();
     let node = start(&sandbox);
     run(&node, "CREATE DATABASE large; GRANT READ ON large TO guest");
@@ -175,7 +175,7 @@ fn admin_may_drop_and_create_itself_in_one_request() {
 }
 
 #[test]
-fn drop_user_warns_of_the_continuous_queries_that_it_stops() {
+fn drop_user_warns_about_stopped_continuous_queries() {
     let sandbox = sandbox();
     let node = start(&sandbox);
     let create = encode(
@@ -200,7 +200,7 @@ fn drop_user_warns_of_the_continuous_queries_that_it_stops() {
 }
 
 #[test]
-fn query_of_a_dropped_user_is_not_reported_as_created_again() {
+fn recreating_dropped_users_continuous_query_fails() {
     let sandbox = sandbox();
     let node = start(&sandbox);
     let create =
@@ -213,7 +213,7 @@ fn query_of_a_dropped_user_is_not_reported_as_created_again() {
 }
 
 #[test]
-fn dropped_admin_cannot_use_a_node_that_was_down_meanwhile() {
+fn dropped_admin_is_rejected_by_node_that_was_down() {
     let mut cluster = Cluster::new(3);
     cluster.set("auth", "enabled", "true");
     cluster.set("cluster", "secret", "\"what-all-three-share\"");
@@ -224,25 +224,25 @@ fn dropped_admin_cannot_use_a_node_that_was_down_meanwhile() {
         let target = format!("/query?u={user}&p=p&q={}", encode(statement));
         client.send("POST", &target, &[], "").unwrap()
     };
-    let until_done = |client: &Client, user: &str, statement: &str| {
-        wait::until(statement, HEAL, || {
+    let retry_until_ok = |client: &Client, user: &str, statement: &str| {
+        wait::until(statement, RECOVERY_TIMEOUT, || {
             (send(client, user, statement).status == 200).then_some(())
         });
     };
-    until_done(
+    retry_until_ok(
         cluster.client(0),
         "root",
         "CREATE USER root WITH PASSWORD 'p' WITH ALL PRIVILEGES",
     );
-    until_done(
+    retry_until_ok(
         cluster.client(0),
         "root",
         "CREATE USER former WITH PASSWORD 'p' WITH ALL PRIVILEGES",
     );
-    until_done(cluster.client(2), "former", "SHOW USERS");
+    retry_until_ok(cluster.client(2), "former", "SHOW USERS");
     cluster.nodes[2].kill();
-    until_done(cluster.client(0), "root", "DROP USER former");
+    retry_until_ok(cluster.client(0), "root", "DROP USER former");
     cluster.nodes[2].start();
-    let refused = send(cluster.client(2), "former", "CREATE DATABASE back");
-    assert_eq!(refused.status, 401, "{}", refused.text());
+    let rejection = send(cluster.client(2), "former", "CREATE DATABASE back");
+    assert_eq!(rejection.status, 401, "{}", rejection.text());
 }

@@ -9,7 +9,7 @@ use process_tests::Cluster;
 /// The files and directories to which other users have access.
 fn open_to_others(directory: &Path) -> Vec<PathBuf> {
     let is_open =
-        |path: &Path| fs::metadata(path).is_ok_and(|found| found.mode_bits() & 0o077 != 0);
+        |path: &Path| fs::metadata(path).is_ok_and(|metadata| metadata.mode_bits() & 0o077 != 0);
     let mut open: Vec<PathBuf> = Vec::new();
     let mut directories = vec![directory.to_path_buf()];
     while let Some(directory) = directories.pop() {
@@ -36,26 +36,26 @@ impl Mode for fs::Metadata {
 }
 
 #[test]
-fn files_are_for_nobody_else_and_those_of_before_are_closed() {
+fn files_are_private_and_old_permissions_are_tightened() {
     let mut cluster = Cluster::start(1);
     let home = cluster.nodes[0].sandbox.path().to_path_buf();
     let parts = ["data", "wal", "meta", "replicator", "backups"];
     let all_open = || parts.map(|part| open_to_others(&home.join(part))).concat();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=1 1");
-    let to = home.join("backups").display().to_string();
+    let backup_dir = home.join("backups").display().to_string();
     let url = cluster.urls()[0].clone();
-    let back_up = ["backup", "--to", &to, "--url", &url];
-    let copied = cluster.nodes[0].sandbox.command(&back_up).status();
-    assert!(copied.unwrap().success());
+    let back_up = ["backup", "--to", &backup_dir, "--url", &url];
+    let status = cluster.nodes[0].sandbox.command(&back_up).status();
+    assert!(status.unwrap().success());
     assert_eq!(all_open(), Vec::<PathBuf>::new());
 
     // The permissions that older versions left.
     cluster.nodes[0].kill();
     for part in &parts[..4] {
-        let mut all = process_tests::node::files_below(&home.join(part), "");
-        assert!(!all.is_empty(), "{part}");
-        for file in all.drain(..) {
+        let mut files = process_tests::node::find_files(&home.join(part), "");
+        assert!(!files.is_empty(), "{part}");
+        for file in files.drain(..) {
             fs::set_permissions(&file, Permissions::from_mode(0o644)).unwrap();
             let directory = file.parent().unwrap();
             fs::set_permissions(directory, Permissions::from_mode(0o755)).unwrap();

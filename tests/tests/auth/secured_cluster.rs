@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use process_tests::cluster::HEAL;
+use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::node::quoted;
 use process_tests::{Cluster, tools, wait};
 
@@ -20,9 +20,12 @@ fn curl(arguments: &[&str]) -> String {
 }
 
 #[test]
-fn nodes_know_each_other_where_users_must_show_who_they_are() {
-    let place = tempfile::tempdir().unwrap();
-    let (certificate, key) = (place.path().join("cert.pem"), place.path().join("key.pem"));
+fn cluster_works_with_auth_tls_and_shared_secret() {
+    let directory = tempfile::tempdir().unwrap();
+    let (certificate, key) = (
+        directory.path().join("cert.pem"),
+        directory.path().join("key.pem"),
+    );
     // As documented: one certificate for all nodes, without their addresses.
     tools::run(
         Command::new("openssl")
@@ -48,8 +51,8 @@ fn nodes_know_each_other_where_users_must_show_who_they_are() {
     for node in &mut cluster.nodes {
         node.start();
     }
-    let ask = |at: usize, user: &str, path: &str, body: &str| {
-        let url = format!("https://{}{path}", cluster.nodes[at].address);
+    let request = |index: usize, user: &str, path: &str, body: &str| {
+        let url = format!("https://{}{path}", cluster.nodes[index].address);
         let form = format!("q={body}");
         match path.starts_with("/write") {
             true => curl(&["-u", user, "--data-binary", body, &url]),
@@ -57,24 +60,31 @@ fn nodes_know_each_other_where_users_must_show_who_they_are() {
         }
     };
     // The first admin can be created through any node.
-    wait::until("the first user is made", HEAL, || {
+    wait::until("the first user is made", RECOVERY_TIMEOUT, || {
         let create = "CREATE USER root WITH PASSWORD 'pw' WITH ALL PRIVILEGES";
-        ask(2, "", "/query", create).ends_with(" 200").then_some(())
+        request(2, "", "/query", create)
+            .ends_with(" 200")
+            .then_some(())
     });
-    assert!(ask(2, "root:pw", "/query", "CREATE DATABASE d").ends_with(" 200"));
-    assert!(ask(1, "root:pw", "/query", "CREATE USER u WITH PASSWORD 'u'").ends_with(" 200"));
-    assert!(ask(0, "root:pw", "/query", "GRANT WRITE ON d TO u").ends_with(" 200"));
-    for at in 0..3 {
-        wait::until("the right holds everywhere", HEAL, || {
-            let written = ask(at, "u:u", "/write?db=d", &format!("m v={at} {}", at + 1));
+    assert!(request(2, "root:pw", "/query", "CREATE DATABASE d").ends_with(" 200"));
+    assert!(request(1, "root:pw", "/query", "CREATE USER u WITH PASSWORD 'u'").ends_with(" 200"));
+    assert!(request(0, "root:pw", "/query", "GRANT WRITE ON d TO u").ends_with(" 200"));
+    for index in 0..3 {
+        wait::until("the right holds everywhere", RECOVERY_TIMEOUT, || {
+            let written = request(
+                index,
+                "u:u",
+                "/write?db=d",
+                &format!("m v={index} {}", index + 1),
+            );
             written.ends_with(" 204").then_some(())
         });
-        assert!(ask(at, "u:no", "/write?db=d", "m v=1 1").ends_with(" 401"));
+        assert!(request(index, "u:no", "/write?db=d", "m v=1 1").ends_with(" 401"));
     }
-    for at in 0..3 {
-        wait::until("all points are everywhere", HEAL, || {
-            let found = ask(at, "root:pw", "/query?db=d", "SELECT count(v) FROM m");
-            found.contains(",3]").then_some(())
+    for index in 0..3 {
+        wait::until("all points are everywhere", RECOVERY_TIMEOUT, || {
+            let response = request(index, "root:pw", "/query?db=d", "SELECT count(v) FROM m");
+            response.contains(",3]").then_some(())
         });
     }
     let metrics = format!("https://{}/metrics", cluster.nodes[0].replicator_address);
@@ -93,20 +103,24 @@ fn nodes_know_each_other_where_users_must_show_who_they_are() {
         .sandbox
         .set("cluster", "secret", "\"something-else\"");
     cluster.nodes[2].start();
-    for at in [0, 2] {
-        wait::until("the log names the secret", HEAL, || {
-            let log = cluster.nodes[at].replicator_log();
+    for index in [0, 2] {
+        wait::until("the log names the secret", RECOVERY_TIMEOUT, || {
+            let log = cluster.nodes[index].replicator_log();
             log.contains("cluster.secret").then_some(())
         });
     }
 }
 
-fn openssl(arguments: &[&str], within: &Path) {
-    tools::run(Command::new("openssl").args(arguments).current_dir(within));
+fn openssl(arguments: &[&str], directory: &Path) {
+    tools::run(
+        Command::new("openssl")
+            .args(arguments)
+            .current_dir(directory),
+    );
 }
 
 /// A certificate for 127.0.0.1 and its key, preceded by the certificate of the CA that signed it.
-fn signed(within: &Path) -> [PathBuf; 3] {
+fn generate_certificates(directory: &Path) -> [PathBuf; 3] {
     let new_key = ["-newkey", "rsa:2048", "-nodes"];
     let authority = [
         "-subj",
@@ -118,26 +132,26 @@ fn signed(within: &Path) -> [PathBuf; 3] {
     ];
     openssl(
         &[&["req", "-x509"], &new_key[..], &authority].concat(),
-        within,
+        directory,
     );
     let node = [
         "-subj", "/CN=node", "-keyout", "key.pem", "-out", "node.csr",
     ];
-    openssl(&[&["req"], &new_key[..], &node].concat(), within);
-    fs::write(within.join("names"), "subjectAltName=IP:127.0.0.1").unwrap();
+    openssl(&[&["req"], &new_key[..], &node].concat(), directory);
+    fs::write(directory.join("names"), "subjectAltName=IP:127.0.0.1").unwrap();
     let sign = [
         "x509", "-req", "-in", "node.csr", "-CA", "ca.pem", "-CAkey", "ca.key",
     ];
-    let to = ["-CAcreateserial", "-extfile", "names", "-out", "cert.pem"];
-    openssl(&[&sign[..], &to].concat(), within);
-    ["ca.pem", "cert.pem", "key.pem"].map(|name| within.join(name))
+    let output = ["-CAcreateserial", "-extfile", "names", "-out", "cert.pem"];
+    openssl(&[&sign[..], &output].concat(), directory);
+    ["ca.pem", "cert.pem", "key.pem"].map(|name| directory.join(name))
 }
 
 /// Without a secret, a certificate of the CA identifies a node.
 #[test]
-fn nodes_know_each_other_by_their_certificates() {
-    let place = tempfile::tempdir().unwrap();
-    let [authority, certificate, key] = signed(place.path());
+fn nodes_authenticate_each_other_by_certificate() {
+    let directory = tempfile::tempdir().unwrap();
+    let [authority, certificate, key] = generate_certificates(directory.path());
     let mut cluster = Cluster::new(3);
     for (section, name, value) in [
         ("server", "tls_enabled", "true".to_string()),
@@ -151,31 +165,31 @@ fn nodes_know_each_other_by_their_certificates() {
     for node in &mut cluster.nodes {
         node.start();
     }
-    let (shown, key_shown) = (certificate.display().to_string(), key.display().to_string());
+    let (cert_path, key_path) = (certificate.display().to_string(), key.display().to_string());
     let addresses: Vec<String> = cluster
         .nodes
         .iter()
         .map(|node| node.address.clone())
         .collect();
-    let ask = |at: usize, path: &str, arguments: &[&str]| {
-        let url = format!("https://{}{path}", addresses[at]);
-        let shown = ["--cert", &shown, "--key", &key_shown];
-        curl(&[&shown[..], arguments, &[&url]].concat())
+    let request = |index: usize, path: &str, arguments: &[&str]| {
+        let url = format!("https://{}{path}", addresses[index]);
+        let tls_flags = ["--cert", &cert_path, "--key", &key_path];
+        curl(&[&tls_flags[..], arguments, &[&url]].concat())
     };
     let await_points = |points: &str| {
-        for at in 0..3 {
-            wait::until("the points are everywhere", HEAL, || {
+        for index in 0..3 {
+            wait::until("the points are everywhere", RECOVERY_TIMEOUT, || {
                 let count = ["--data-urlencode", "q=SELECT count(v) FROM m"];
-                let found = ask(at, "/query?db=d", &count);
-                found.contains(points).then_some(())
+                let response = request(index, "/query?db=d", &count);
+                response.contains(points).then_some(())
             });
         }
     };
-    wait::until("the database is made", HEAL, || {
-        let made = ask(2, "/query", &["--data-urlencode", "q=CREATE DATABASE d"]);
-        made.ends_with(" 200").then_some(())
+    wait::until("the database is made", RECOVERY_TIMEOUT, || {
+        let response = request(2, "/query", &["--data-urlencode", "q=CREATE DATABASE d"]);
+        response.ends_with(" 200").then_some(())
     });
-    assert!(ask(1, "/write?db=d", &["--data-binary", "m v=1 1"]).ends_with(" 204"));
+    assert!(request(1, "/write?db=d", &["--data-binary", "m v=1 1"]).ends_with(" 204"));
     await_points(",1]");
     // A client that pretends to be a node, but has no certificate.
     let url = format!("https://{}/write?db=d", addresses[0]);
@@ -184,7 +198,7 @@ fn nodes_know_each_other_by_their_certificates() {
     assert!(curl(&forged).ends_with(" 403"));
 
     // The CA is replaced while all nodes are running. A node that starts afterwards knows only the new one.
-    let ends = |address: &String| {
+    let expiry = |address: &String| {
         const NAME: &str = "hyperbytedb_replicator_tls_certificate_expires_timestamp_seconds ";
         let metrics = curl(&[&format!("https://{address}/metrics")]);
         let value = metrics.lines().find_map(|line| line.strip_prefix(NAME));
@@ -192,26 +206,29 @@ fn nodes_know_each_other_by_their_certificates() {
     };
     let nodes = cluster.nodes.iter();
     let replicators: Vec<String> = nodes.map(|node| node.replicator_address.clone()).collect();
-    let before: Vec<_> = replicators.iter().map(ends).collect();
+    let before: Vec<_> = replicators.iter().map(expiry).collect();
     let other = tempfile::tempdir().unwrap();
-    for (new, old) in signed(other.path())
-        .iter()
-        .zip([&authority, &certificate, &key])
+    for (new, old) in
+        generate_certificates(other.path())
+            .iter()
+            .zip([&authority, &certificate, &key])
     {
         fs::copy(new, old).unwrap();
     }
     for (replicator, before) in replicators.iter().zip(before) {
-        assert!(before.as_ref().is_some_and(|end| end != "0"));
-        wait::until("a replicator has the new certificate", HEAL, || {
-            (ends(replicator) != before).then_some(())
-        });
+        assert!(before.as_ref().is_some_and(|timestamp| timestamp != "0"));
+        wait::until(
+            "a replicator has the new certificate",
+            RECOVERY_TIMEOUT,
+            || (expiry(replicator) != before).then_some(()),
+        );
     }
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
-    wait::until("a node writes again", HEAL, || {
-        let written = ask(0, "/write?db=d", &["--data-binary", "m v=2 2"]);
+    wait::until("a node writes again", RECOVERY_TIMEOUT, || {
+        let written = request(0, "/write?db=d", &["--data-binary", "m v=2 2"]);
         written.ends_with(" 204").then_some(())
     });
-    assert!(ask(1, "/write?db=d", &["--data-binary", "m v=3 3"]).ends_with(" 204"));
+    assert!(request(1, "/write?db=d", &["--data-binary", "m v=3 3"]).ends_with(" 204"));
     await_points(",3]");
 }

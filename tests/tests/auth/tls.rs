@@ -6,29 +6,31 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
-use process_tests::https::{Authority, FAST, Https, KEY_KINDS, Pair, key};
+use process_tests::https::{
+    CertificateAuthority, CertifiedKey, FASTEST_KEY_KIND, HttpsClient, KEY_KINDS, generate_key,
+};
 use process_tests::node::quoted;
-use process_tests::raw::Raw;
+use process_tests::raw::RawConnection;
 use process_tests::{Node, Sandbox, tools, wait};
 
 /// The time limit for a renewed certificate to take effect.
-const CHANGE_LIMIT: Duration = Duration::from_secs(20);
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(20);
 
-fn with_pair(sandbox: &mut Sandbox, certificate: &Path, key: &Path) {
+fn enable_tls(sandbox: &mut Sandbox, certificate: &Path, key: &Path) {
     sandbox.set("server", "tls_enabled", "true");
     sandbox.set("server", "tls_cert_path", &quoted(certificate));
     sandbox.set("server", "tls_key_path", &quoted(key));
 }
 
-fn started(pair: &Pair) -> (Sandbox, Node) {
+fn start_with_certificate(pair: &CertifiedKey) -> (Sandbox, Node) {
     let mut sandbox = Sandbox::new();
-    with_pair(&mut sandbox, &pair.certificate, &pair.key);
+    enable_tls(&mut sandbox, &pair.certificate, &pair.key);
     let node = sandbox.start();
     (sandbox, node)
 }
 
 /// The output of curl: the body, followed by version and status.
-fn curl(authority: &Authority, arguments: &[&str]) -> String {
+fn curl(authority: &CertificateAuthority, arguments: &[&str]) -> String {
     let mut command = Command::new("curl");
     command
         .args([
@@ -47,16 +49,16 @@ fn curl(authority: &Authority, arguments: &[&str]) -> String {
 }
 
 #[test]
-fn keys_of_every_kind_serve_and_chains_lead_to_the_root() {
-    let place = tempfile::tempdir().unwrap();
-    let root = Authority::new(place.path(), "root");
-    let between = root.intermediate(place.path(), "between");
+fn all_key_types_and_chains_are_served() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = CertificateAuthority::new(directory.path(), "root");
+    let intermediate = root.intermediate(directory.path(), "between");
     for (name, kind) in KEY_KINDS {
-        let pair = between.pair(place.path(), name, kind);
+        let pair = intermediate.issue(directory.path(), name, kind);
         let mut chain = fs::read(&pair.certificate).unwrap();
-        chain.extend(fs::read(&between.certificate).unwrap());
+        chain.extend(fs::read(&intermediate.certificate).unwrap());
         fs::write(&pair.certificate, chain).unwrap();
-        let (_sandbox, node) = started(&pair);
+        let (_sandbox, node) = start_with_certificate(&pair);
         let create = format!("{}/query?q=CREATE+DATABASE+db", node.url());
         assert!(
             curl(&root, &["-XPOST", &create]).ends_with("HTTP/2 200"),
@@ -67,7 +69,7 @@ fn keys_of_every_kind_serve_and_chains_lead_to_the_root() {
         assert_eq!(written, " HTTP/1.1 204", "{name}");
         let query = format!("{}/query?db=db&q=SELECT+v+FROM+m", node.url());
         assert!(curl(&root, &[&query]).contains("[\"1970-01-01T00:00:00.000000001Z\",1]"));
-        let shown = Command::new("openssl")
+        let output = Command::new("openssl")
             .args([
                 "s_client",
                 "-connect",
@@ -80,7 +82,7 @@ fn keys_of_every_kind_serve_and_chains_lead_to_the_root() {
             .stdin(Stdio::null())
             .output()
             .unwrap();
-        let shown = String::from_utf8_lossy(&shown.stdout).into_owned();
+        let output = String::from_utf8_lossy(&output.stdout).into_owned();
         for part in [
             "Verify return code: 0 (ok)",
             "ALPN protocol: h2",
@@ -88,8 +90,8 @@ fn keys_of_every_kind_serve_and_chains_lead_to_the_root() {
         ] {
             let spaceless = part.replace(" = ", "=");
             assert!(
-                shown.contains(part) || shown.contains(&spaceless),
-                "{name}: {part}: {shown}"
+                output.contains(part) || output.contains(&spaceless),
+                "{name}: {part}: {output}"
             );
         }
         node.stop();
@@ -97,16 +99,16 @@ fn keys_of_every_kind_serve_and_chains_lead_to_the_root() {
 }
 
 #[test]
-fn files_that_cannot_be_used_are_named_at_the_start() {
-    let place = tempfile::tempdir().unwrap();
-    let root = Authority::new(place.path(), "root");
-    let good = root.pair(place.path(), "good", FAST);
-    let other = place.path().join("other.key");
-    key(&other, FAST);
-    let missing = place.path().join("missing.pem");
-    let empty = place.path().join("empty.pem");
+fn unusable_tls_files_are_named_at_startup() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = CertificateAuthority::new(directory.path(), "root");
+    let good = root.issue(directory.path(), "good", FASTEST_KEY_KIND);
+    let other = directory.path().join("other.key");
+    generate_key(&other, FASTEST_KEY_KIND);
+    let missing = directory.path().join("missing.pem");
+    let empty = directory.path().join("empty.pem");
     fs::write(&empty, "").unwrap();
-    let garbage = place.path().join("garbage.pem");
+    let garbage = directory.path().join("garbage.pem");
     let text = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
     fs::write(&garbage, text).unwrap();
     let cases = [
@@ -128,169 +130,174 @@ fn files_that_cannot_be_used_are_named_at_the_start() {
     ];
     for (certificate, key, expected) in cases {
         let mut sandbox = Sandbox::new();
-        with_pair(&mut sandbox, certificate, key);
-        let ended = sandbox.run_to_end();
-        assert!(!ended.status.success(), "{expected}");
+        enable_tls(&mut sandbox, certificate, key);
+        let exit = sandbox.run_until_exit();
+        assert!(!exit.status.success(), "{expected}");
         assert!(
-            ended.output.contains(expected),
+            exit.output.contains(expected),
             "{expected}: {}",
-            ended.output
+            exit.output
         );
     }
     let mut sandbox = Sandbox::new();
-    with_pair(&mut sandbox, &good.certificate, &good.key);
+    enable_tls(&mut sandbox, &good.certificate, &good.key);
     sandbox.set("server", "tls_client_ca_path", &quoted(&empty));
-    let ended = sandbox.run_to_end();
+    let exit = sandbox.run_until_exit();
     assert!(
-        ended.output.contains("empty.pem: no certificate found"),
+        exit.output.contains("empty.pem: no certificate found"),
         "{}",
-        ended.output
+        exit.output
     );
 }
 
 #[test]
-fn plain_http_is_refused_at_once() {
-    let place = tempfile::tempdir().unwrap();
-    let root = Authority::new(place.path(), "root");
-    let (_sandbox, node) = started(&root.pair(place.path(), "server", FAST));
-    let began = Instant::now();
-    let mut plain = Raw::connect(node.address()).unwrap();
-    let reply = plain.ask("GET", "/ping", "").unwrap();
+fn plain_http_is_rejected_immediately() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = CertificateAuthority::new(directory.path(), "root");
+    let (_sandbox, node) =
+        start_with_certificate(&root.issue(directory.path(), "server", FASTEST_KEY_KIND));
+    let start = Instant::now();
+    let mut plain = RawConnection::connect(node.address()).unwrap();
+    let reply = plain.request("GET", "/ping", "").unwrap();
     assert_eq!(reply.status, 400);
     assert!(reply.body.contains("use https"), "{}", reply.body);
-    assert_eq!(plain.rest().unwrap(), "");
-    assert!(began.elapsed() < Duration::from_secs(5));
+    assert_eq!(plain.read_to_end().unwrap(), "");
+    assert!(start.elapsed() < Duration::from_secs(5));
     node.stop();
 }
 
 /// Sends up to 200 requests per second until told to stop, half over new connections and half over a persistent one.
 /// Returns the number of requests; panics on the first failure.
-fn steady(client: &Https, stop: &AtomicBool) -> u64 {
-    let (mut kept, _) = client.connect().expect("a connection");
-    let began = Instant::now();
-    let mut asked = 0;
+fn send_steady_load(client: &HttpsClient, stop: &AtomicBool) -> u64 {
+    let (mut persistent, _) = client.connect().expect("a connection");
+    let start = Instant::now();
+    let mut request_count = 0;
     while !stop.load(Ordering::Relaxed) {
         let (mut fresh, _) = client.connect().expect("a connection");
-        for connection in [&mut kept, &mut fresh] {
-            let reply = connection.ask("GET", "/ping", "").expect("an answer");
+        for connection in [&mut persistent, &mut fresh] {
+            let reply = connection.request("GET", "/ping", "").expect("an answer");
             assert_eq!(reply.status, 204);
-            asked += 1;
+            request_count += 1;
         }
-        let due = began + Duration::from_millis(asked * 5);
+        let due = start + Duration::from_millis(request_count * 5);
         std::thread::park_timeout(due.saturating_duration_since(Instant::now()));
     }
-    asked
+    request_count
 }
 
-fn shown(client: &Https) -> Vec<u8> {
+fn server_certificate(client: &HttpsClient) -> Vec<u8> {
     client.connect().expect("a connection").1
 }
 
 #[test]
-fn new_certificates_come_into_force_and_no_request_fails() {
-    let place = tempfile::tempdir().unwrap();
-    let root = Authority::new(place.path(), "root");
-    let [first, second, third] =
-        ["first", "second", "third"].map(|name| root.pair(place.path(), name, FAST));
-    let live = Pair {
-        certificate: place.path().join("live.pem"),
-        key: place.path().join("live.key"),
+fn certificate_reload_fails_no_request() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = CertificateAuthority::new(directory.path(), "root");
+    let [first, second, third] = ["first", "second", "third"]
+        .map(|name| root.issue(directory.path(), name, FASTEST_KEY_KIND));
+    let live = CertifiedKey {
+        certificate: directory.path().join("live.pem"),
+        key: directory.path().join("live.key"),
     };
-    let install = |pair: &Pair| {
+    let install = |pair: &CertifiedKey| {
         for (from, to) in [
             (&pair.key, &live.key),
             (&pair.certificate, &live.certificate),
         ] {
-            let beside = to.with_extension("new");
-            fs::copy(from, &beside).unwrap();
-            fs::rename(&beside, to).unwrap();
+            let temp_path = to.with_extension("new");
+            fs::copy(from, &temp_path).unwrap();
+            fs::rename(&temp_path, to).unwrap();
         }
     };
     install(&first);
-    let (sandbox, node) = started(&live);
-    let client = Https::new(node.address(), &root, None);
-    let is_shown = |pair: &Pair| (shown(&client) == pair.der()).then_some(());
+    let (sandbox, node) = start_with_certificate(&live);
+    let client = HttpsClient::new(node.address(), &root, None);
+    let is_served = |pair: &CertifiedKey| (server_certificate(&client) == pair.der()).then_some(());
     let stop = AtomicBool::new(false);
-    let (asked, seconds) = std::thread::scope(|scope| {
-        let began = Instant::now();
-        let running = scope.spawn(|| steady(&client, &stop));
-        is_shown(&first).expect("the first certificate");
+    let (request_count, seconds) = std::thread::scope(|scope| {
+        let start = Instant::now();
+        let load = scope.spawn(|| send_steady_load(&client, &stop));
+        is_served(&first).expect("the first certificate");
         install(&second);
         node.signal("HUP");
-        wait::until("reloaded by SIGHUP", CHANGE_LIMIT, || is_shown(&second));
+        wait::until("reloaded by SIGHUP", RELOAD_TIMEOUT, || is_served(&second));
         install(&third);
-        wait::until("reloaded by change", CHANGE_LIMIT, || is_shown(&third));
+        wait::until("reloaded by change", RELOAD_TIMEOUT, || is_served(&third));
         // A key that does not match the certificate changes nothing.
         let offset = sandbox.log().len();
         fs::copy(&first.key, &live.key).unwrap();
-        wait::until("told of the bad pair", CHANGE_LIMIT, || {
+        wait::until("told of the bad pair", RELOAD_TIMEOUT, || {
             let log = sandbox.log();
             log[offset..]
                 .contains("does not match the certificate")
                 .then_some(())
         });
-        is_shown(&third).expect("the third certificate still");
+        is_served(&third).expect("the third certificate still");
         install(&first);
-        wait::until("good again", CHANGE_LIMIT, || is_shown(&first));
+        wait::until("good again", RELOAD_TIMEOUT, || is_served(&first));
         stop.store(true, Ordering::Relaxed);
-        (running.join().unwrap(), began.elapsed().as_secs_f64())
+        (load.join().unwrap(), start.elapsed().as_secs_f64())
     });
     eprintln!(
-        "{asked} requests over four reloads in {seconds:.1} s ({:.0}/s), none failed",
-        asked as f64 / seconds
+        "{request_count} requests over four reloads in {seconds:.1} s ({:.0}/s), none failed",
+        request_count as f64 / seconds
     );
-    assert!(asked > 100);
+    assert!(request_count > 100);
     node.stop();
 }
 
 #[test]
-fn clients_may_show_a_certificate_and_need_not() {
-    let place = tempfile::tempdir().unwrap();
-    let root = Authority::new(place.path(), "root");
-    let peers = Authority::new(place.path(), "peers");
-    let strangers = Authority::new(place.path(), "strangers");
+fn client_certificate_is_optional() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = CertificateAuthority::new(directory.path(), "root");
+    let peers = CertificateAuthority::new(directory.path(), "peers");
+    let strangers = CertificateAuthority::new(directory.path(), "strangers");
     let mut sandbox = Sandbox::new().with("logging", "level", "\"info,http_server=debug\"");
-    let pair = root.pair(place.path(), "server", FAST);
-    with_pair(&mut sandbox, &pair.certificate, &pair.key);
+    let pair = root.issue(directory.path(), "server", FASTEST_KEY_KIND);
+    enable_tls(&mut sandbox, &pair.certificate, &pair.key);
     sandbox.set("server", "tls_client_ca_path", &quoted(&peers.certificate));
     let node = sandbox.start();
-    let ping = |own: Option<&Pair>| -> std::io::Result<u16> {
-        let (mut connection, _) = Https::new(node.address(), &root, own).connect()?;
-        Ok(connection.ask("GET", "/ping", "")?.status)
+    let ping = |client_cert: Option<&CertifiedKey>| -> std::io::Result<u16> {
+        let (mut connection, _) = HttpsClient::new(node.address(), &root, client_cert).connect()?;
+        Ok(connection.request("GET", "/ping", "")?.status)
     };
-    let believed = || {
+    let trusted_count = || {
         sandbox
             .log()
             .matches("presented a trusted certificate")
             .count()
     };
     assert_eq!(ping(None).unwrap(), 204);
-    assert_eq!(believed(), 0);
-    let peer = peers.pair(place.path(), "peer", FAST);
+    assert_eq!(trusted_count(), 0);
+    let peer = peers.issue(directory.path(), "peer", FASTEST_KEY_KIND);
     assert_eq!(ping(Some(&peer)).unwrap(), 204);
-    assert_eq!(believed(), 1);
-    let stranger = strangers.pair(place.path(), "stranger", FAST);
+    assert_eq!(trusted_count(), 1);
+    let stranger = strangers.issue(directory.path(), "stranger", FASTEST_KEY_KIND);
     assert!(ping(Some(&stranger)).is_err());
-    assert_eq!(believed(), 1);
+    assert_eq!(trusted_count(), 1);
     node.stop();
 }
 
 #[test]
-fn the_metrics_say_when_the_certificate_ends() {
+fn metrics_report_certificate_expiry() {
     /// The validity period of the certificates, as passed to openssl.
     const VALID_SECONDS: f64 = 2.0 * 86_400.0;
-    let place = tempfile::tempdir().unwrap();
-    let root = Authority::new(place.path(), "root");
-    let (_sandbox, node) = started(&root.pair(place.path(), "server", FAST));
+    let directory = tempfile::tempdir().unwrap();
+    let root = CertificateAuthority::new(directory.path(), "root");
+    let (_sandbox, node) =
+        start_with_certificate(&root.issue(directory.path(), "server", FASTEST_KEY_KIND));
     let url = format!("{}/metrics", node.url());
     let name = "\nhyperbytedb_tls_certificate_expires_timestamp_seconds ";
-    let ends = wait::until("the end of the certificate", CHANGE_LIMIT, || {
+    let expiry = wait::until("the end of the certificate", RELOAD_TIMEOUT, || {
         let text = curl(&root, &[&url]);
         let (_, value) = text.split_once(name)?;
-        let ends: f64 = value.lines().next()?.parse().ok()?;
-        (ends > 0.0).then_some(ends)
+        let expiry: f64 = value.lines().next()?.parse().ok()?;
+        (expiry > 0.0).then_some(expiry)
     });
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let left = ends - now.unwrap().as_secs_f64();
-    assert!((left - VALID_SECONDS).abs() < 600.0, "{left} s are left");
+    let remaining = expiry - now.unwrap().as_secs_f64();
+    assert!(
+        (remaining - VALID_SECONDS).abs() < 600.0,
+        "{remaining} s are left"
+    );
 }

@@ -5,22 +5,22 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use process_tests::{BucketService, Client, Node, Sandbox, Writers, tools, wait};
+use process_tests::{Client, Node, S3Service, Sandbox, Writers, tools, wait};
 use serde_json::Value;
 
 fn run(sandbox: &Sandbox, arguments: &[&str]) -> Output {
     sandbox.command(arguments).output().unwrap()
 }
 
-fn succeed(sandbox: &Sandbox, arguments: &[&str]) -> String {
+fn run_ok(sandbox: &Sandbox, arguments: &[&str]) -> String {
     let output = run(sandbox, arguments);
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{arguments:?}: {told}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{arguments:?}: {stderr}");
     String::from_utf8(output.stdout).unwrap()
 }
 
 /// A node with points, a deleted series, a user and a continuous query.
-fn filled(sandbox: &Sandbox) -> Node {
+fn start_with_data(sandbox: &Sandbox) -> Node {
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
@@ -45,13 +45,13 @@ const QUERIES: [&str; 4] = [
     "SHOW RETENTION POLICIES",
 ];
 
-fn answers(client: &Client) -> Vec<Value> {
+fn query_results(client: &Client) -> Vec<Value> {
     QUERIES.map(|query| client.query("d", query)).to_vec()
 }
 
 /// Flips a byte in the largest file of a directory.
-fn flip_a_byte(directory: &Path) {
-    let files = process_tests::node::files_below(directory, ".parquet");
+fn flip_byte(directory: &Path) {
+    let files = process_tests::node::find_files(directory, ".parquet");
     let file = files
         .iter()
         .max_by_key(|file| fs::metadata(file).unwrap().len());
@@ -62,20 +62,27 @@ fn flip_a_byte(directory: &Path) {
 }
 
 #[test]
-fn a_backup_under_load_makes_a_node_that_answers_alike() {
+fn backup_under_load_restores_identical_node() {
     let sandbox = Sandbox::new();
-    let node = filled(&sandbox);
-    let expected = answers(node.client());
+    let node = start_with_data(&sandbox);
+    let expected = query_results(node.client());
     node.client().run("CREATE DATABASE load");
     let urls = [node.url().to_string()];
     let writers = Writers::start(2, &urls, "load", |writer, number| {
         format!("m,w={writer} v={number} {number}")
     });
-    writers.go_on_for(Duration::from_millis(200));
-    let to = sandbox.path().join("backups").display().to_string();
+    writers.run_for(Duration::from_millis(200));
+    let destination = sandbox.path().join("backups").display().to_string();
     let before = writers.acknowledged() as u64;
-    let take = ["backup", "--to", &to, "--url", node.url(), "--json"];
-    let taken = || {
+    let backup_args = [
+        "backup",
+        "--to",
+        &destination,
+        "--url",
+        node.url(),
+        "--json",
+    ];
+    let last_backup_time = || {
         let metrics = node.client().get("/metrics").text();
         let value = |line: &str| {
             let value = line.strip_prefix("hyperbytedb_backup_taken_timestamp_seconds ")?;
@@ -83,61 +90,65 @@ fn a_backup_under_load_makes_a_node_that_answers_alike() {
         };
         metrics.lines().find_map(value)
     };
-    let of_one = sandbox.path().join("one").display().to_string();
-    let one = [
+    let single_db_dir = sandbox.path().join("one").display().to_string();
+    let single_db_args = [
         "backup",
         "--to",
-        &of_one,
+        &single_db_dir,
         "--url",
         node.url(),
         "--database",
         "load",
     ];
-    succeed(&sandbox, &one);
-    assert!(taken().is_none_or(|taken| taken < 1.6e9), "{:?}", taken());
-    let first: Value = serde_json::from_str(&succeed(&sandbox, &take)).unwrap();
-    let second: Value = serde_json::from_str(&succeed(&sandbox, &take)).unwrap();
+    run_ok(&sandbox, &single_db_args);
+    assert!(
+        last_backup_time().is_none_or(|time| time < 1.6e9),
+        "{:?}",
+        last_backup_time()
+    );
+    let first: Value = serde_json::from_str(&run_ok(&sandbox, &backup_args)).unwrap();
+    let second: Value = serde_json::from_str(&run_ok(&sandbox, &backup_args)).unwrap();
     let written = writers.stop();
-    assert!(written.failed.is_empty(), "{:?}", written.failed);
-    assert!(taken() > Some(1.6e9));
+    assert!(written.failures.is_empty(), "{:?}", written.failures);
+    assert!(last_backup_time() > Some(1.6e9));
     // Only new files are copied.
     assert!(second["files_copied"].as_u64() < first["files_copied"].as_u64());
     let name = first["manifest"].as_str().unwrap();
-    assert!(succeed(&sandbox, &["backup", "list", &to]).contains(name));
-    succeed(&sandbox, &["backup", "verify", &to]);
+    assert!(run_ok(&sandbox, &["backup", "list", &destination]).contains(name));
+    run_ok(&sandbox, &["backup", "verify", &destination]);
 
     let other = Sandbox::new();
     let config = other.write_config().display().to_string();
     let restore = [
         "restore",
         "--from",
-        &to,
+        &destination,
         "--manifest",
         name,
         "--config",
         &config,
     ];
-    succeed(&other, &restore);
-    let refused = run(&other, &restore);
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("--force"));
+    run_ok(&other, &restore);
+    let rejected = run(&other, &restore);
+    assert!(String::from_utf8_lossy(&rejected.stderr).contains("--force"));
     let restored = other.start();
-    assert_eq!(answers(restored.client()), expected);
+    assert_eq!(query_results(restored.client()), expected);
     let users = restored.client().query("", "SHOW USERS").to_string();
     assert!(users.contains("\"u\""), "{users}");
     let rows = restored.client().rows("load", "SELECT count(v) FROM m");
     assert!(rows[0][1].as_u64() >= Some(before), "{rows:?} of {before}");
 
-    flip_a_byte(&sandbox.path().join("backups"));
-    let damaged = run(&sandbox, &["backup", "verify", &to]);
-    assert!(!damaged.status.success());
-    assert!(String::from_utf8_lossy(&damaged.stdout).contains(".parquet: "));
+    flip_byte(&sandbox.path().join("backups"));
+    let verification = run(&sandbox, &["backup", "verify", &destination]);
+    assert!(!verification.status.success());
+    assert!(String::from_utf8_lossy(&verification.stdout).contains(".parquet: "));
 }
 
 #[test]
-fn what_is_exported_is_imported_by_us_and_by_influx() {
+fn export_is_importable_by_both_clis() {
     let sandbox = Sandbox::new();
-    let node = filled(&sandbox);
-    let expected = answers(node.client());
+    let node = start_with_data(&sandbox);
+    let expected = query_results(node.client());
     let out = sandbox.path().join("out.gz").display().to_string();
     let url = node.url().to_string();
     let export = [
@@ -150,18 +161,18 @@ fn what_is_exported_is_imported_by_us_and_by_influx() {
         "--url",
         &url,
     ];
-    succeed(&sandbox, &export);
+    run_ok(&sandbox, &export);
     node.client().run("DROP DATABASE d");
     let import = ["import", "--path", &out, "--compressed", "--url", &url];
-    succeed(&sandbox, &import);
-    assert_eq!(answers(node.client()), expected);
+    run_ok(&sandbox, &import);
+    assert_eq!(query_results(node.client()), expected);
     // Importing the same points again is harmless.
-    succeed(&sandbox, &import);
-    assert_eq!(answers(node.client()), expected);
+    run_ok(&sandbox, &import);
+    assert_eq!(query_results(node.client()), expected);
     // The other client splits lines within strings.
     let _deleted = node.client().query("d", "DROP MEASUREMENT \"odd name\"");
     let expected = node.client().query("d", QUERIES[0]);
-    succeed(&sandbox, &export);
+    run_ok(&sandbox, &export);
     node.client().run("DROP DATABASE d");
     match tools::influx() {
         Err(reason) => tools::cannot_run("influx -import", &reason),
@@ -176,19 +187,19 @@ fn what_is_exported_is_imported_by_us_and_by_influx() {
 }
 
 #[test]
-fn a_lost_catalog_is_made_anew_out_of_files() {
+fn lost_catalog_is_rebuilt_from_data_files() {
     let sandbox = Sandbox::new();
-    let node = filled(&sandbox);
+    let node = start_with_data(&sandbox);
     let body = "{\"wait_secs\": 60}";
-    let merged = node.client().send("POST", "/api/v1/compact", &[], body);
-    assert_eq!(merged.unwrap().status, 200);
+    let compaction = node.client().send("POST", "/api/v1/compact", &[], body);
+    assert_eq!(compaction.unwrap().status, 200);
     node.stop();
     let node = sandbox.start();
     let expected = node.client().query("d", QUERIES[0]);
     node.stop();
     fs::remove_dir_all(sandbox.path().join("meta")).unwrap();
     let config = sandbox.write_config().display().to_string();
-    succeed(
+    run_ok(
         &sandbox,
         &["recover", "--from", "files", "--config", &config],
     );
@@ -198,63 +209,87 @@ fn a_lost_catalog_is_made_anew_out_of_files() {
 
 /// The same commands with a bucket as the location.
 #[test]
-fn a_backup_in_a_bucket_makes_a_node_that_answers_alike() {
-    for service in BucketService::all() {
+fn s3_backup_restores_identical_node() {
+    for service in S3Service::all() {
         let sandbox = service.configure(Sandbox::new());
-        let node = filled(&sandbox);
-        let expected = answers(node.client());
+        let node = start_with_data(&sandbox);
+        let expected = query_results(node.client());
         let config = sandbox.write_config().display().to_string();
-        let to = "s3://files/back/ups";
+        let destination = "s3://files/back/ups";
         let url = node.url().to_string();
-        let take = [
-            "backup", "--to", to, "--url", &url, "--json", "--config", &config,
+        let backup_args = [
+            "backup",
+            "--to",
+            destination,
+            "--url",
+            &url,
+            "--json",
+            "--config",
+            &config,
         ];
-        let first: Value = serde_json::from_str(&succeed(&sandbox, &take)).unwrap();
-        let second: Value = serde_json::from_str(&succeed(&sandbox, &take)).unwrap();
+        let first: Value = serde_json::from_str(&run_ok(&sandbox, &backup_args)).unwrap();
+        let second: Value = serde_json::from_str(&run_ok(&sandbox, &backup_args)).unwrap();
         assert!(first["files_copied"].as_u64() > Some(0));
         assert_eq!(second["files_copied"], 0);
-        let verified = succeed(&sandbox, &["backup", "verify", to, "--config", &config]);
+        let verified = run_ok(
+            &sandbox,
+            &["backup", "verify", destination, "--config", &config],
+        );
         assert!(verified.contains("all checksums match"), "{verified}");
         // Only the newest backup is kept.
-        let keep = [&take[..], &["--keep", "1"]].concat();
-        let last: Value = serde_json::from_str(&succeed(&sandbox, &keep)).unwrap();
-        let listed = succeed(&sandbox, &["backup", "list", to, "--config", &config]);
+        let keep = [&backup_args[..], &["--keep", "1"]].concat();
+        let last: Value = serde_json::from_str(&run_ok(&sandbox, &keep)).unwrap();
+        let listed = run_ok(
+            &sandbox,
+            &["backup", "list", destination, "--config", &config],
+        );
         assert_eq!(listed.lines().count(), 1);
         assert!(listed.contains(last["manifest"].as_str().unwrap()));
 
         let other = service.configure(Sandbox::new());
         let config = other.write_config().display().to_string();
-        succeed(&other, &["restore", "--from", to, "--config", &config]);
-        assert_eq!(answers(other.start().client()), expected);
+        run_ok(
+            &other,
+            &["restore", "--from", destination, "--config", &config],
+        );
+        assert_eq!(query_results(other.start().client()), expected);
     }
 }
 
 #[test]
-fn one_database_of_a_backup_comes_back_into_a_running_node() {
+fn single_database_restores_into_running_node() {
     let sandbox = Sandbox::new();
-    let node = filled(&sandbox);
-    let expected = answers(node.client());
-    let to = sandbox.path().join("backups").display().to_string();
+    let node = start_with_data(&sandbox);
+    let expected = query_results(node.client());
+    let destination = sandbox.path().join("backups").display().to_string();
     let url = node.url().to_string();
-    succeed(&sandbox, &["backup", "--to", &to, "--url", &url]);
-    let restore = ["restore", "--from", &to, "--url", &url, "--database", "d"];
-    let refused = run(&sandbox, &restore);
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("--as"));
-    succeed(&sandbox, &[&restore[..], &["--as", "e"]].concat());
+    run_ok(&sandbox, &["backup", "--to", &destination, "--url", &url]);
+    let restore = [
+        "restore",
+        "--from",
+        &destination,
+        "--url",
+        &url,
+        "--database",
+        "d",
+    ];
+    let rejected = run(&sandbox, &restore);
+    assert!(String::from_utf8_lossy(&rejected.stderr).contains("--as"));
+    run_ok(&sandbox, &[&restore[..], &["--as", "e"]].concat());
     let other = QUERIES
         .map(|query| node.client().query("e", query))
         .to_vec();
     assert_eq!(other, expected);
     node.client().run("DROP DATABASE d");
-    succeed(&sandbox, &restore);
-    assert_eq!(answers(node.client()), expected);
+    run_ok(&sandbox, &restore);
+    assert_eq!(query_results(node.client()), expected);
     // Nothing remains next to the backup.
-    let left = fs::read_dir(&to).unwrap().count();
-    assert_eq!(left, 2, "files and manifests");
+    let entry_count = fs::read_dir(&destination).unwrap().count();
+    assert_eq!(entry_count, 2, "files and manifests");
 }
 
 #[test]
-fn an_import_that_was_killed_goes_on_where_it_was() {
+fn killed_import_resumes() {
     const LINES: usize = 100_000;
     let sandbox = Sandbox::new();
     let node = sandbox.start();
@@ -272,9 +307,9 @@ fn an_import_that_was_killed_goes_on_where_it_was() {
     });
     child.kill().unwrap();
     child.wait().unwrap();
-    let told = succeed(&sandbox, &import);
-    let again: usize = told.split(' ').next().unwrap().parse().unwrap();
-    assert!(again > 0 && again < LINES, "{told}");
+    let output = run_ok(&sandbox, &import);
+    let resumed_lines: usize = output.split(' ').next().unwrap().parse().unwrap();
+    assert!(resumed_lines > 0 && resumed_lines < LINES, "{output}");
     assert!(!progress.exists());
     let rows = node.client().rows("d", "SELECT count(v), sum(v) FROM m");
     assert_eq!(
@@ -285,20 +320,30 @@ fn an_import_that_was_killed_goes_on_where_it_was() {
 
 /// A restore must not delete the points of a running node.
 #[test]
-fn nothing_is_restored_into_the_directories_of_a_running_node() {
+fn restore_into_running_node_directories_is_rejected() {
     let sandbox = Sandbox::new();
-    let node = filled(&sandbox);
-    let expected = answers(node.client());
-    let to = sandbox.path().join("backups").display().to_string();
-    succeed(&sandbox, &["backup", "--to", &to, "--url", node.url()]);
+    let node = start_with_data(&sandbox);
+    let expected = query_results(node.client());
+    let destination = sandbox.path().join("backups").display().to_string();
+    run_ok(
+        &sandbox,
+        &["backup", "--to", &destination, "--url", node.url()],
+    );
     let config = sandbox.write_config().display().to_string();
-    let restore = ["restore", "--from", &to, "--force", "--config", &config];
+    let restore = [
+        "restore",
+        "--from",
+        &destination,
+        "--force",
+        "--config",
+        &config,
+    ];
     let recover = ["recover", "--from", "files", "--config", &config];
     for command in [&restore[..], &recover] {
-        let refused = run(&sandbox, command);
-        let told = String::from_utf8_lossy(&refused.stderr);
-        assert!(!refused.status.success(), "{command:?}");
-        assert!(told.contains("stop it first"), "{told}");
+        let rejected = run(&sandbox, command);
+        let stderr = String::from_utf8_lossy(&rejected.stderr);
+        assert!(!rejected.status.success(), "{command:?}");
+        assert!(stderr.contains("stop it first"), "{stderr}");
     }
     node.client().write("d", "m,h=late v=1 1");
     node.kill();
@@ -306,7 +351,7 @@ fn nothing_is_restored_into_the_directories_of_a_running_node() {
     let late = "SELECT v FROM m WHERE h = 'late'";
     assert_eq!(node.client().rows("d", late).len(), 1);
     node.kill();
-    succeed(&sandbox, &restore);
+    run_ok(&sandbox, &restore);
     let node = sandbox.start();
-    assert_eq!(answers(node.client()), expected);
+    assert_eq!(query_results(node.client()), expected);
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 use process_tests::{Sandbox, tools};
 
 #[test]
-fn points_are_written_from_a_file_and_by_the_demo() {
+fn write_and_demo_commands_store_points() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -17,18 +17,18 @@ fn points_are_written_from_a_file_and_by_the_demo() {
         tools::run(&mut sandbox.command(&all))
     };
     run(&["write", "--db", "d", &lines.to_string_lossy()]);
-    let found = run(&["query", "SELECT sum(v) FROM m", "--db", "d"]);
-    assert!(found.contains("1970-01-01T00:00:00Z,3"), "{found}");
+    let output = run(&["query", "SELECT sum(v) FROM m", "--db", "d"]);
+    assert!(output.contains("1970-01-01T00:00:00Z,3"), "{output}");
     run(&["demo", "--seconds", "1"]);
-    let found = run(&[
+    let output = run(&[
         "query",
         "SELECT count(cpu_percent) FROM host",
         "--db",
         "demo",
     ]);
     assert!(
-        found.contains(",18010"),
-        "an hour and two seconds of five hosts: {found}"
+        output.contains(",18010"),
+        "an hour and two seconds of five hosts: {output}"
     );
 }
 
@@ -70,7 +70,7 @@ fn commands_accept_policy_and_address_without_scheme() {
 }
 
 #[test]
-fn options_that_would_have_no_effect_are_refused() {
+fn ineffective_options_are_rejected() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -125,7 +125,7 @@ fn options_that_would_have_no_effect_are_refused() {
 }
 
 #[test]
-fn source_of_migration_is_address_unless_directory_has_that_name() {
+fn migration_source_is_address_unless_directory_exists() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -141,11 +141,11 @@ fn source_of_migration_is_address_unless_directory_has_that_name() {
 }
 
 #[test]
-fn shells_and_man_know_the_commands() {
+fn completions_and_man_pages_cover_commands() {
     let sandbox = Sandbox::new();
     let script = tools::run(&mut sandbox.command(&["completions", "bash"]));
-    let place = sandbox.path().join("completions");
-    fs::write(&place, script).expect("a file");
+    let path = sandbox.path().join("completions");
+    fs::write(&path, script).expect("a file");
     let complete = "source completions && COMP_WORDS=(hyperbytedb clu) COMP_CWORD=1 \
                     && _hyperbytedb hyperbytedb clu hyperbytedb && echo ${COMPREPLY[@]}";
     let mut bash = Command::new("bash");
@@ -157,17 +157,17 @@ fn shells_and_man_know_the_commands() {
 }
 
 #[test]
-fn help_and_errors_show_no_password_of_a_url() {
+fn help_and_errors_hide_url_passwords() {
     let sandbox = Sandbox::new();
-    let nobody = tools::free_address();
+    let unused_address = tools::free_address();
     for url in [
-        format!("http://u:hunter2@{nobody}"),
-        format!("http://{nobody}/?u=u&p=hunter2"),
+        format!("http://u:hunter2@{unused_address}"),
+        format!("http://{unused_address}/?u=u&p=hunter2"),
         "http://u:hunter2@127.0.0.1:port".to_string(),
         "http://u:a hunter2@127.0.0.1:port".to_string(),
         "u:hunter2@127.0.0.1:1".to_string(),
     ] {
-        let node = format!("http://{nobody}");
+        let node = format!("http://{unused_address}");
         let runs: [(&str, &[&str]); 10] = [
             ("HYPERBYTEDB_URL", &["query", "--help"]),
             ("HYPERBYTEDB_URL", &["health", "--help"]),
@@ -200,38 +200,43 @@ fn help_and_errors_show_no_password_of_a_url() {
 
 /// docs/command-line.md lists these statuses. `cluster.rs` covers status 5.
 #[test]
-fn scripts_can_tell_how_a_command_ended() {
+fn exit_codes_match_documentation() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
-    let place = sandbox.path();
-    fs::write(place.join("points.lp"), "m v=1 1\nm v=\nm v=2 2\n").expect("a file");
-    fs::write(place.join("influxdb.conf"), "[http]\nflux-enabled = true\n").expect("a file");
-    fs::write(place.join("wrong.toml"), "[server]\nport = -1\n").expect("a file");
-    let nobody = format!("http://{}", tools::free_address());
-    let ended = |arguments: &[&str]| {
+    let directory = sandbox.path();
+    fs::write(directory.join("points.lp"), "m v=1 1\nm v=\nm v=2 2\n").expect("a file");
+    fs::write(
+        directory.join("influxdb.conf"),
+        "[http]\nflux-enabled = true\n",
+    )
+    .expect("a file");
+    fs::write(directory.join("wrong.toml"), "[server]\nport = -1\n").expect("a file");
+    let unused_address = format!("http://{}", tools::free_address());
+    let exit_code = |arguments: &[&str]| {
         let output = sandbox.command(arguments).output().expect("it runs");
         output.status.code()
     };
     let url = ["--url", node.url()];
-    let asked = |statement| ended(&[&["query", "--db", "d", statement], &url[..]].concat());
-    assert_eq!(asked("SHOW DATABASES"), Some(0));
-    assert_eq!(asked("SELECT"), Some(1));
-    assert_eq!(ended(&["query", "--no-such-flag"]), Some(2));
+    let query_exit_code =
+        |statement| exit_code(&[&["query", "--db", "d", statement], &url[..]].concat());
+    assert_eq!(query_exit_code("SHOW DATABASES"), Some(0));
+    assert_eq!(query_exit_code("SELECT"), Some(1));
+    assert_eq!(exit_code(&["query", "--no-such-flag"]), Some(2));
     let check = ["config", "check", "--offline", "--config", "wrong.toml"];
-    assert_eq!(ended(&check), Some(2));
+    assert_eq!(exit_code(&check), Some(2));
     let write = [&["write", "--db", "d", "points.lp"], &url[..]].concat();
-    assert_eq!(ended(&write), Some(3));
-    assert_eq!(ended(&["config", "convert", "influxdb.conf"]), Some(3));
+    assert_eq!(exit_code(&write), Some(3));
+    assert_eq!(exit_code(&["config", "convert", "influxdb.conf"]), Some(3));
     assert_eq!(
-        ended(&["query", "SHOW DATABASES", "--url", &nobody]),
+        exit_code(&["query", "SHOW DATABASES", "--url", &unused_address]),
         Some(4)
     );
 }
 
 /// On a terminal with limited width, and into a pipe.
 #[test]
-fn tables_fit_the_terminal() {
+fn tables_fit_terminal_width() {
     if let Err(reason) = tools::program("script", "bsdutils") {
         return tools::cannot_run("tables", &reason);
     }
@@ -268,10 +273,10 @@ fn tables_fit_the_terminal() {
 }
 
 #[test]
-fn directories_of_a_running_node_are_refused_with_its_cause() {
+fn second_node_in_same_directories_fails_with_reason() {
     let sandbox = Sandbox::new();
     let _running = sandbox.start();
-    let second = sandbox.run_to_end();
+    let second = sandbox.run_until_exit();
     assert!(!second.status.success());
     assert!(
         second.output.contains("a node is running in"),
@@ -281,19 +286,19 @@ fn directories_of_a_running_node_are_refused_with_its_cause() {
 }
 
 #[test]
-fn health_asks_the_node_that_is_named() {
+fn health_checks_node_at_given_url() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let mut asked = sandbox.command(&["health", "--url", node.url()]);
-    let output = asked.output().expect("the command");
+    let mut command = sandbox.command(&["health", "--url", node.url()]);
+    let output = command.output().expect("the command");
     assert!(output.status.success(), "{output:?}");
-    let mut asked = sandbox.command(&["health"]);
-    let asked = asked.env("HYPERBYTEDB_URL", node.url());
-    assert!(asked.status().expect("the command").success());
+    let mut command = sandbox.command(&["health"]);
+    let command = command.env("HYPERBYTEDB_URL", node.url());
+    assert!(command.status().expect("the command").success());
 }
 
 #[test]
-fn version_as_json_names_the_commit_and_the_formats() {
+fn version_json_includes_commit_and_formats() {
     let output = Sandbox::new()
         .command(&["version", "--json"])
         .output()

@@ -6,29 +6,29 @@ use std::process::Command;
 use process_tests::{Sandbox, tools};
 
 #[test]
-fn the_default_configuration_of_influxdb_becomes_one_of_ours() {
+fn default_influxdb_config_converts_to_valid_config() {
     let influxd = match tools::program("influxd", "influxdb") {
         Ok(influxd) => influxd,
         Err(reason) => return tools::cannot_run("config convert", &reason),
     };
     let sandbox = Sandbox::new();
-    let given = sandbox.path().join("influxdb.conf");
+    let source = sandbox.path().join("influxdb.conf");
     let printed = Command::new(influxd).arg("config").output();
-    fs::write(&given, printed.expect("influxd runs").stdout).expect("its configuration");
-    let (given, ours) = (given.to_string_lossy(), "converted.toml");
-    let convert = ["config", "convert", &given, "--out", ours];
+    fs::write(&source, printed.expect("influxd runs").stdout).expect("its configuration");
+    let (source, target) = (source.to_string_lossy(), "converted.toml");
+    let convert = ["config", "convert", &source, "--out", target];
     let converted = sandbox.command(&convert).output().expect("it runs");
-    let told = String::from_utf8_lossy(&converted.stderr);
-    assert_eq!(converted.status.code(), Some(0), "{told}");
-    assert!(told.contains("no effect here: data.dir: "), "{told}");
-    let check = ["config", "check", "--config", ours];
+    let stderr = String::from_utf8_lossy(&converted.stderr);
+    assert_eq!(converted.status.code(), Some(0), "{stderr}");
+    assert!(stderr.contains("no effect here: data.dir: "), "{stderr}");
+    let check = ["config", "check", "--config", target];
     let checked = sandbox.command(&check).output().expect("it runs");
-    let told = String::from_utf8_lossy(&checked.stderr);
-    assert!(checked.status.success(), "{told}");
+    let stderr = String::from_utf8_lossy(&checked.stderr);
+    assert!(checked.status.success(), "{stderr}");
 }
 
 #[test]
-fn a_configuration_is_the_same_however_it_is_saved() {
+fn conversion_ignores_encoding_and_line_endings() {
     let sandbox = Sandbox::new();
     let text = "[http]\n  # f\u{fc}r alle\n  max-body-size = \"50m\"\n[[udp]]\nenabled = true\n";
     let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
@@ -38,9 +38,9 @@ fn a_configuration_is_the_same_however_it_is_saved() {
         fs::write(sandbox.path().join("influxdb.conf"), content).expect("a file");
         let convert = ["config", "convert", "influxdb.conf"];
         let converted = sandbox.command(&convert).output().expect("it runs");
-        let told = String::from_utf8_lossy(&converted.stderr).into_owned();
-        assert_eq!(converted.status.code(), Some(0), "{told}");
-        assert!(told.contains("listens on all addresses"), "{told}");
+        let stderr = String::from_utf8_lossy(&converted.stderr).into_owned();
+        assert_eq!(converted.status.code(), Some(0), "{stderr}");
+        assert!(stderr.contains("listens on all addresses"), "{stderr}");
         String::from_utf8_lossy(&converted.stdout).into_owned()
     });
     assert!(
@@ -49,7 +49,7 @@ fn a_configuration_is_the_same_however_it_is_saved() {
     );
     assert!(converted[0].contains("0.0.0.0:8089"), "{converted:?}");
     assert!(
-        converted.iter().all(|one| *one == converted[0]),
+        converted.iter().all(|output| *output == converted[0]),
         "{converted:?}"
     );
 }

@@ -11,7 +11,7 @@ use process_tests::{Client, InfluxDb, Node, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
 /// Points of the last hours, all older than the end of doctor's queries.
-fn fill(server: &Client, now: u64) {
+fn populate(server: &Client, now: u64) {
     server.run("CREATE DATABASE telegraf; CREATE DATABASE home WITH DURATION 30d NAME month");
     let lines: String = (10..600)
         .map(|n| {
@@ -30,18 +30,23 @@ fn fill(server: &Client, now: u64) {
 }
 
 /// Uses the older option names, which must keep working.
-fn doctor(sandbox: &Sandbox, old: &str, node: &Node, more: &[&str]) -> (Option<i32>, String) {
-    let asked = [
+fn doctor(
+    sandbox: &Sandbox,
+    influxdb_url: &str,
+    node: &Node,
+    extra_args: &[&str],
+) -> (Option<i32>, String) {
+    let base_args = [
         "doctor",
         "--against",
-        old,
+        influxdb_url,
         "--target",
         node.url(),
         "--rate",
         "10000",
     ];
     let output: Output = sandbox
-        .command(&[&asked, more].concat())
+        .command(&[&base_args, extra_args].concat())
         .output()
         .expect("it runs");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -52,16 +57,17 @@ fn doctor(sandbox: &Sandbox, old: &str, node: &Node, more: &[&str]) -> (Option<i
 }
 
 /// How many writes an InfluxDB has had.
-fn writes(old: &Client) -> u64 {
+fn write_count(old: &Client) -> u64 {
     let counters = old.get("/debug/vars").json();
     let counters = counters.as_object().expect("counters").values();
-    let own = counters.filter(|one| one["name"] == "httpd");
-    own.filter_map(|one| one["values"]["writeReq"].as_u64())
+    let httpd = counters.filter(|counter| counter["name"] == "httpd");
+    httpd
+        .filter_map(|counter| counter["values"]["writeReq"].as_u64())
         .sum()
 }
 
 #[test]
-fn it_says_whether_one_can_switch() {
+fn doctor_reports_whether_switching_is_safe() {
     let old = match InfluxDb::start() {
         Ok(old) => old,
         Err(reason) => return tools::cannot_run("hyperbytedb doctor", &reason),
@@ -70,18 +76,18 @@ fn it_says_whether_one_can_switch() {
     let node = sandbox.start();
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs();
     for server in [old.client(), node.client()] {
-        fill(server, now);
+        populate(server, now);
     }
     let url = old.client().url();
-    let before = writes(old.client());
+    let before = write_count(old.client());
     let (status, text) = doctor(&sandbox, url, &node, &[]);
     assert_eq!(status, Some(0), "{text}");
     assert!(text.contains("You can switch"), "{text}");
-    assert_eq!(writes(old.client()), before);
+    assert_eq!(write_count(old.client()), before);
 
     let (status, text) = doctor(&sandbox, url, &node, &["--write-test"]);
     assert_eq!(status, Some(0), "{text}");
-    assert!(writes(old.client()) > before);
+    assert!(write_count(old.client()) > before);
     for server in [old.client(), node.client()] {
         assert_eq!(server.rows("", "SHOW DATABASES").len(), 2);
     }
@@ -104,11 +110,11 @@ fn it_says_whether_one_can_switch() {
 
 /// Doctor replays a table of requests for each client, for users as well as for this test.
 #[test]
-fn clients_find_what_they_expect() {
+fn client_checks_pass_without_influxdb() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs();
-    fill(node.client(), now);
+    populate(node.client(), now);
     let output = sandbox
         .command(&["doctor", "--to", node.url(), "--write-test"])
         .output()
@@ -123,52 +129,52 @@ fn clients_find_what_they_expect() {
 }
 
 /// An InfluxDB and a node.
-struct Pair {
+struct ServerPair {
     node: Node,
-    old: InfluxDb,
+    influxdb: InfluxDb,
     sandbox: Sandbox,
     now: u64,
 }
 
-impl Pair {
+impl ServerPair {
     fn empty(influxdb_settings: &[(&str, &str)]) -> Option<Self> {
         let old = InfluxDb::start_with(influxdb_settings);
-        let old = old
+        let influxdb = old
             .map_err(|reason| tools::cannot_run("hyperbytedb doctor", &reason))
             .ok()?;
         let sandbox = Sandbox::new();
         Some(Self {
             node: sandbox.start(),
-            old,
+            influxdb,
             sandbox,
             now: SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs(),
         })
     }
 
-    fn filled(influxdb_settings: &[(&str, &str)]) -> Option<Self> {
+    fn populated(influxdb_settings: &[(&str, &str)]) -> Option<Self> {
         let pair = Self::empty(influxdb_settings)?;
         for server in pair.servers() {
-            fill(server, pair.now);
+            populate(server, pair.now);
         }
         Some(pair)
     }
 
     fn servers(&self) -> [&Client; 2] {
-        [self.old.client(), self.node.client()]
+        [self.influxdb.client(), self.node.client()]
     }
 
     /// Creates a file in doctor's working directory.
-    fn file(&self, name: &str, content: impl ToString) {
+    fn write_file(&self, name: &str, content: impl ToString) {
         let path = self.sandbox.path().join(name);
         fs::create_dir_all(path.parent().expect("a directory")).expect("a directory");
         fs::write(path, content.to_string()).expect("a file");
     }
 
     /// Runs doctor, and checks its exit status and parts of its output.
-    fn expect(&self, arguments: &[&str], status: i32, parts: &[&str]) {
+    fn assert_doctor(&self, arguments: &[&str], status: i32, parts: &[&str]) {
         let (actual, text) = doctor(
             &self.sandbox,
-            self.old.client().url(),
+            self.influxdb.client().url(),
             &self.node,
             arguments,
         );
@@ -200,9 +206,11 @@ fn access_log(database: &str, queries: &[&str]) -> String {
 
 #[test]
 fn servers_without_points_are_inconclusive() {
-    let Some(pair) = Pair::empty(&[]) else { return };
-    pair.expect(&[], 3, &["no points were compared"]);
-    pair.expect(
+    let Some(pair) = ServerPair::empty(&[]) else {
+        return;
+    };
+    pair.assert_doctor(&[], 3, &["no points were compared"]);
+    pair.assert_doctor(
         &["--only", "grafanna"],
         1,
         &["--only grafanna matches no client"],
@@ -211,12 +219,12 @@ fn servers_without_points_are_inconclusive() {
         server.run("CREATE DATABASE d");
         server.write("d", "untagged v=1 1");
     }
-    pair.expect(&["--database", "d"], 0, &[]);
+    pair.assert_doctor(&["--database", "d"], 0, &[]);
 }
 
 #[test]
-fn refused_skipped_and_empty_queries_are_counted_and_named() {
-    let Some(pair) = Pair::filled(&[]) else {
+fn rejected_skipped_and_empty_queries_are_reported() {
+    let Some(pair) = ServerPair::populated(&[]) else {
         return;
     };
     let good = "SELECT max(idle) FROM cpu WHERE $timeFilter";
@@ -228,35 +236,35 @@ fn refused_skipped_and_empty_queries_are_counted_and_named() {
         "--json",
         "report.json",
     ];
-    pair.file("boards/README", "");
-    pair.expect(&arguments, 3, &["no query of a dashboard was compared"]);
-    pair.file("boards/good.json", dashboard("Good", good));
-    pair.expect(&arguments, 0, &["0 refused, 0 skipped."]);
-    pair.file(
+    pair.write_file("boards/README", "");
+    pair.assert_doctor(&arguments, 3, &["no query of a dashboard was compared"]);
+    pair.write_file("boards/good.json", dashboard("Good", good));
+    pair.assert_doctor(&arguments, 0, &["0 refused, 0 skipped."]);
+    pair.write_file(
         "boards/a/empty.json",
         dashboard("Empty", "SELECT v FROM gone"),
     );
-    pair.expect(
+    pair.assert_doctor(
         &arguments,
         3,
         &["no panel of the dashboard a/Empty returned data"],
     );
-    pair.file(
+    pair.write_file(
         "boards/a/b/broken.json",
         dashboard("Broken", "SELECT nonsense(idle) FROM cpu"),
     );
-    pair.file(
+    pair.write_file(
         "boards/user.json",
         dashboard("User", "SELECT \"${__user.login}\" FROM cpu"),
     );
-    pair.file("boards/cut.json", "{");
-    let named = [
+    pair.write_file("boards/cut.json", "{");
+    let expected_parts = [
         "a/b/Broken / Load",
         "User / Load",
         "cut.json",
         "1 refused, 2 skipped.",
     ];
-    pair.expect(&arguments, 3, &named);
+    pair.assert_doctor(&arguments, 3, &expected_parts);
     let report = fs::read(pair.sandbox.path().join("report.json")).expect("a report");
     let report: Value = serde_json::from_slice(&report).expect("JSON");
     let stages = report["stages"].as_array().expect("stages");
@@ -269,8 +277,8 @@ fn refused_skipped_and_empty_queries_are_counted_and_named() {
     assert_eq!(counts, [3, 3, 1, 1, 2].map(Some));
 
     let arguments = ["--only", "curl", "--access-log", "log"];
-    pair.file("log", access_log("dropped", &["SELECT idle FROM cpu"]));
-    pair.expect(
+    pair.write_file("log", access_log("dropped", &["SELECT idle FROM cpu"]));
+    pair.assert_doctor(
         &arguments,
         3,
         &[
@@ -282,14 +290,14 @@ fn refused_skipped_and_empty_queries_are_counted_and_named() {
         "telegraf",
         &["SELECT count(idle) FROM cpu", "DROP DATABASE home"],
     );
-    pair.file("log", &log);
-    pair.expect(
+    pair.write_file("log", &log);
+    pair.assert_doctor(
         &arguments,
         0,
         &["change data or the schema are not replayed (1)"],
     );
-    pair.file("log", log + "\"POST /query?db=telegraf HTTP/1.1\" 200\n");
-    pair.expect(
+    pair.write_file("log", log + "\"POST /query?db=telegraf HTTP/1.1\" 200\n");
+    pair.assert_doctor(
         &arguments,
         3,
         &["in the body of the request", "first in line 3"],
@@ -297,47 +305,47 @@ fn refused_skipped_and_empty_queries_are_counted_and_named() {
 }
 
 #[test]
-fn internal_and_unselected_databases_are_no_difference() {
+fn internal_and_unselected_databases_are_ignored() {
     let settings = [
         ("INFLUXDB_MONITOR_STORE_ENABLED", "true"),
         ("INFLUXDB_MONITOR_STORE_INTERVAL", "1s"),
     ];
-    let Some(pair) = Pair::filled(&settings) else {
+    let Some(pair) = ServerPair::populated(&settings) else {
         return;
     };
     wait::until(
         "InfluxDB creates _internal",
         Duration::from_secs(30),
-        || (pair.old.client().rows("", "SHOW DATABASES").len() == 3).then_some(()),
+        || (pair.influxdb.client().rows("", "SHOW DATABASES").len() == 3).then_some(()),
     );
-    pair.expect(&[], 0, &[]);
+    pair.assert_doctor(&[], 0, &[]);
     pair.node.client().run("DROP DATABASE home");
-    pair.expect(&["--only", "curl", "--db", "telegraf"], 0, &[]);
-    pair.expect(&["--only", "curl"], 5, &["home"]);
+    pair.assert_doctor(&["--only", "curl", "--db", "telegraf"], 0, &[]);
+    pair.assert_doctor(&["--only", "curl"], 5, &["home"]);
 }
 
 #[test]
 fn rollup_with_fewer_tags_under_tsi1_is_harmless() {
-    let Some(pair) = Pair::filled(&[("INFLUXDB_DATA_INDEX_VERSION", "tsi1")]) else {
+    let Some(pair) = ServerPair::populated(&[("INFLUXDB_DATA_INDEX_VERSION", "tsi1")]) else {
         return;
     };
     for server in pair.servers() {
         server.run("CREATE RETENTION POLICY year ON telegraf DURATION 52w REPLICATION 1");
         server.run("SELECT max(idle) AS idle INTO telegraf.year.cpu FROM telegraf..cpu WHERE time > now() - 1d GROUP BY time(10m)");
     }
-    pair.file("log", access_log("telegraf", &["SELECT * FROM year.cpu"]));
+    pair.write_file("log", access_log("telegraf", &["SELECT * FROM year.cpu"]));
     let rules = ["#tags-of-other-policies", "#series-of-other-policies"];
-    pair.expect(&["--access-log", "log"], 0, &rules);
+    pair.assert_doctor(&["--access-log", "log"], 0, &rules);
     // The rule does not excuse an additional series in the default policy.
     pair.node
         .client()
         .write("telegraf", "cpu,host=stray idle=1");
-    pair.expect(&["--only", "vmctl"], 5, &["host=stray"]);
+    pair.assert_doctor(&["--only", "vmctl"], 5, &["host=stray"]);
 }
 
 #[test]
-fn denied_access_is_one_error_that_names_server_and_option() {
-    let Some(mut pair) = Pair::empty(&[("INFLUXDB_HTTP_AUTH_ENABLED", "true")]) else {
+fn denied_access_error_names_server_and_option() {
+    let Some(mut pair) = ServerPair::empty(&[("INFLUXDB_HTTP_AUTH_ENABLED", "true")]) else {
         return;
     };
     for server in pair.servers() {
@@ -349,18 +357,18 @@ fn denied_access_is_one_error_that_names_server_and_option() {
     pair.node.stop();
     pair.sandbox.set("auth", "enabled", "true");
     pair.node = pair.sandbox.start();
-    pair.file("password", "secret\n");
-    let influxdb = format!("InfluxDB at {}/ rejected", pair.old.client().url());
-    pair.expect(&[], 1, &[&influxdb, "--from-user", "INFLUX_PASSWORD"]);
+    pair.write_file("password", "secret\n");
+    let influxdb = format!("InfluxDB at {}/ rejected", pair.influxdb.client().url());
+    pair.assert_doctor(&[], 1, &[&influxdb, "--from-user", "INFLUX_PASSWORD"]);
     let mut arguments = vec!["--against-user", "root", "--from-password-file", "password"];
     let node = format!("the node at {}/ rejected", pair.node.url());
-    pair.expect(
+    pair.assert_doctor(
         &arguments,
         1,
         &[&node, "with --user", "HYPERBYTEDB_PASSWORD"],
     );
     arguments.extend(["--user", "guest", "--password-file", "password"]);
-    pair.expect(
+    pair.assert_doctor(
         &arguments,
         3,
         &["the new server denied access; name an administrator with --user"],
@@ -397,7 +405,7 @@ fn serve_grafana(routes: Vec<(&'static str, u16, Value)>) -> String {
 
 #[test]
 fn grafana_folders_library_panels_and_schema_v2_are_replayed() {
-    let Some(pair) = Pair::filled(&[]) else {
+    let Some(pair) = ServerPair::populated(&[]) else {
         return;
     };
     let query = "SELECT max(idle) FROM cpu WHERE time > '${__from:date}' tz('$__timezone')";
@@ -431,17 +439,17 @@ fn grafana_folders_library_panels_and_schema_v2_are_replayed() {
         ),
     ]);
     let mut arguments = vec!["--only", "curl", "--grafana", &url];
-    pair.expect(&arguments, 1, &[&url, "--grafana-token-file"]);
-    pair.file("token", "t\n");
+    pair.assert_doctor(&arguments, 1, &[&url, "--grafana-token-file"]);
+    pair.write_file("token", "t\n");
     arguments.extend(["--grafana-token-file", "token"]);
-    pair.expect(
+    pair.assert_doctor(
         &arguments,
         3,
         &["dashboards: Deleted", "0 refused, 1 skipped."],
     );
     let peak = format!("cpu,host=h1 idle=9999 {}000000000", pair.now - 205);
     pair.node.client().write("telegraf", &peak);
-    pair.expect(
+    pair.assert_doctor(
         &arguments,
         5,
         &["Ops/Hosts / Shared (1 h)", "New / Peak (1 h)"],

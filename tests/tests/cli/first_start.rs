@@ -7,13 +7,13 @@ use process_tests::{Sandbox, tools};
 /// A node with these environment variables.
 fn with_variables(variables: &[&str]) -> Sandbox {
     let mut sandbox = Sandbox::new();
-    let given = ["env"].iter().chain(variables);
-    sandbox.launcher = given.map(|word| (*word).to_string()).collect();
+    let words = ["env"].iter().chain(variables);
+    sandbox.launcher = words.map(|word| (*word).to_string()).collect();
     sandbox
 }
 
 #[test]
-fn variables_of_influxdbs_image_make_a_database_and_users_once() {
+fn influxdb_image_variables_create_database_and_users_once() {
     let sandbox = with_variables(&[
         "INFLUXDB_HTTP_AUTH_ENABLED=true",
         "INFLUXDB_DB=d",
@@ -30,9 +30,12 @@ fn variables_of_influxdbs_image_make_a_database_and_users_once() {
     assert_eq!(status("/write?db=d"), 401);
     assert_eq!(status("/write?db=d&u=root&p=secret"), 204);
     let log = sandbox.log();
-    let made = log.split_once("INFLUXDB_WRITE_USER_PASSWORD:");
-    let made = made.expect("the password is told").1;
-    let password: String = made.chars().take_while(char::is_ascii_hexdigit).collect();
+    let after_label = log.split_once("INFLUXDB_WRITE_USER_PASSWORD:");
+    let after_label = after_label.expect("the password is told").1;
+    let password: String = after_label
+        .chars()
+        .take_while(char::is_ascii_hexdigit)
+        .collect();
     assert_eq!(status(&format!("/write?db=d&u=w&p={password}")), 204);
     assert!(log.contains("INFLUXDB_NO_SUCH"), "{log}");
     assert!(!log.contains("secret"), "{log}");
@@ -42,10 +45,14 @@ fn variables_of_influxdbs_image_make_a_database_and_users_once() {
 
     // A dropped object is not created again.
     let node = sandbox.start();
-    let shown = node
+    let databases = node
         .client()
         .get("/query?u=root&p=secret&q=SHOW%20DATABASES");
-    assert!(!shown.text().contains("[\"d\"]"), "{}", shown.text());
+    assert!(
+        !databases.text().contains("[\"d\"]"),
+        "{}",
+        databases.text()
+    );
 }
 
 /// A node with an `influxdb.conf` and these variables.
@@ -58,7 +65,7 @@ fn with_file(text: &str, variables: &[&str]) -> Sandbox {
 const AUTH: &str = "[http]\nauth-enabled = true\n";
 
 #[test]
-fn authentication_in_influxdb_conf_is_obeyed_and_its_secrets_are_not_logged() {
+fn influxdb_conf_auth_applies_and_secrets_are_not_logged() {
     let text = "[meta]\ndir = '/nowhere'\n[HTTP]\nAuth-Enabled = true\nshared_secret = 'hunter2'\n\
                 [http.headers]\nX-Key = 'hunter2'\n";
     let admin = ["INFLUXDB_ADMIN_USER=root", "INFLUXDB_ADMIN_PASSWORD=x"];
@@ -81,21 +88,21 @@ fn influxdb_variables_override_single_keys_of_influxdb_conf() {
         "INFLUXDB_HTTP_HTTPS_ENABLED=true",
     ];
     let sandbox = with_file(text, &variables);
-    let shown = tools::run(&mut sandbox.command(&["config", "show", "--changed"]));
-    let lines: Vec<&str> = shown.lines().filter(|line| line.contains('=')).collect();
+    let output = tools::run(&mut sandbox.command(&["config", "show", "--changed"]));
+    let lines: Vec<&str> = output.lines().filter(|line| line.contains('=')).collect();
     for line in [
         r#"jwt_secret = "jwt""#,
         "tls_enabled = true",
         r#"tls_cert_path = "both.pem""#,
         r#"tls_key_path = "both.pem""#,
     ] {
-        assert!(lines.contains(&line), "{line} is not in {shown}");
+        assert!(lines.contains(&line), "{line} is not in {output}");
     }
-    assert_eq!(lines.len(), 4, "{shown}");
+    assert_eq!(lines.len(), 4, "{output}");
 }
 
 #[test]
-fn restrictions_that_cannot_be_obeyed_stop_the_start() {
+fn unsupported_restrictions_fail_startup() {
     let https = "[http]\nhttps-enabled = true\nhttps-certificate = 'both.pem'\n";
     let cases: [(&str, &[&str], &str); 12] = [
         ("", &["INFLUXDB_CONFIG_PATH=missing.conf"], "missing.conf"),
@@ -116,9 +123,9 @@ fn restrictions_that_cannot_be_obeyed_stop_the_start() {
         ("", &["INFLUXDB3_ADMIN_TOKEN_FILE=token"], "INFLUXDB3_"),
     ];
     for (text, variables, cause) in cases {
-        let ended = with_file(text, variables).run_to_end();
-        let output = &ended.output;
-        assert!(!ended.status.success(), "{output}");
+        let exit = with_file(text, variables).run_until_exit();
+        let output = &exit.output;
+        assert!(!exit.status.success(), "{output}");
         assert!(output.contains(cause), "{cause} is not in {output}");
         assert!(!output.contains("hunter2"), "{output}");
     }
@@ -126,8 +133,9 @@ fn restrictions_that_cannot_be_obeyed_stop_the_start() {
 
 /// Our image listens on all addresses, and names the file that InfluxDB's image reads.
 #[test]
-fn the_image_does_not_widen_the_address_of_influxdb() {
-    let dockerfile = fs::read_to_string(process_tests::beside("../Dockerfile")).expect("a file");
+fn image_does_not_widen_influxdb_bind_address() {
+    let dockerfile =
+        fs::read_to_string(process_tests::tests_path("../Dockerfile")).expect("a file");
     let image = [
         "INFLUXDB_CONFIG_PATH=/etc/influxdb/influxdb.conf",
         "HYPERBYTEDB__SERVER__BIND_ADDRESS=0.0.0.0",
@@ -144,18 +152,18 @@ fn the_image_does_not_widen_the_address_of_influxdb() {
 }
 
 #[test]
-fn a_directory_of_influxdb_is_left_as_it_is() {
+fn influxdb_directory_is_left_untouched() {
     let sandbox = Sandbox::new();
     let meta = sandbox.path().join("meta");
     fs::create_dir_all(&meta).expect("a directory");
     fs::write(meta.join("meta.db"), "theirs").expect("a file");
-    let ended = sandbox.run_to_end();
-    assert!(!ended.status.success());
+    let exit = sandbox.run_until_exit();
+    assert!(!exit.status.success());
     assert!(
-        ended.output.contains("hyperbytedb migrate run --from"),
+        exit.output.contains("hyperbytedb migrate run --from"),
         "{}",
-        ended.output
+        exit.output
     );
-    let left = fs::read_dir(&meta).expect("the directory").count();
-    assert_eq!(left, 1, "nothing is written there");
+    let entry_count = fs::read_dir(&meta).expect("the directory").count();
+    assert_eq!(entry_count, 1, "nothing is written there");
 }

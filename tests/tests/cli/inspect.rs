@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::process::Output;
 use std::time::Duration;
 
-use process_tests::https::{Authority, FAST};
+use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND};
 use process_tests::node::quoted;
-use process_tests::random::Random;
+use process_tests::random::SplitMixRng;
 use process_tests::{Client, Node, Sandbox, wait};
 use serde_json::{Value, json};
 
@@ -27,22 +27,22 @@ fn run(sandbox: &Sandbox, arguments: &[&str]) -> (Option<i32>, String) {
     (status.code(), String::from_utf8_lossy(&text).into_owned())
 }
 
-fn json_of(sandbox: &Sandbox, what: &str) -> Value {
-    let (status, text) = run(sandbox, &["inspect", what, "--json"]);
-    assert_eq!(status, Some(0), "{what}: {text}");
-    serde_json::from_str(&text).unwrap_or_else(|error| panic!("{what}: {error}: {text}"))
+fn inspect_json(sandbox: &Sandbox, subcommand: &str) -> Value {
+    let (status, text) = run(sandbox, &["inspect", subcommand, "--json"]);
+    assert_eq!(status, Some(0), "{subcommand}: {text}");
+    serde_json::from_str(&text).unwrap_or_else(|error| panic!("{subcommand}: {error}: {text}"))
 }
 
 /// Three days of ten hosts in twelve files, created by four restarts that flush memory.
-fn filled(sandbox: &Sandbox) -> Node {
+fn start_with_data(sandbox: &Sandbox) -> Node {
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE db");
     for part in 0..4 {
         let mut lines = String::new();
-        for at in 0..3000 {
-            let (day, host) = (at % 3, at % 10);
-            let time = (20_000 + day) * DAY_NS + (at * 4 + part) * 1_000_000;
-            lines.push_str(&format!("m,host=h{host} v={at} {time}\n"));
+        for index in 0..3000 {
+            let (day, host) = (index % 3, index % 10);
+            let time = (20_000 + day) * DAY_NS + (index * 4 + part) * 1_000_000;
+            lines.push_str(&format!("m,host=h{host} v={index} {time}\n"));
         }
         node.client().write("db", &lines);
         node.stop();
@@ -51,57 +51,64 @@ fn filled(sandbox: &Sandbox) -> Node {
     node
 }
 
-fn debt(client: &Client) -> u64 {
+fn compaction_debt(client: &Client) -> u64 {
     let usage = client.get("/api/v1/storage").json();
     let policy = &usage["databases"][0]["policies"][0];
     policy["debt_files"].as_u64().expect("a number of files")
 }
 
 #[test]
-fn files_are_merged_when_somebody_asks_and_commands_see_it_beside_the_node() {
+fn manual_compaction_is_visible_to_inspect() {
     let sandbox = Sandbox::new().with("compaction", "enabled", "false");
-    let node = filled(&sandbox);
+    let node = start_with_data(&sandbox);
     let client = node.client();
-    let answer = client.rows("db", "SELECT sum(v), count(v) FROM m");
-    assert_eq!(debt(client), 9);
+    let expected = client.rows("db", "SELECT sum(v), count(v) FROM m");
+    assert_eq!(compaction_debt(client), 9);
     let usage = client.get("/api/v1/storage").json();
     let largest = &usage["databases"][0]["policies"][0]["largest"][0];
     assert_eq!(
         (&largest["measurement"], &largest["files"], &largest["rows"]),
         (&json!("m"), &json!(12), &json!(12_000))
     );
-    let catalog = json_of(&sandbox, "catalog");
+    let catalog = inspect_json(&sandbox, "catalog");
     let slots = |catalog: &Value| -> Vec<Value> {
         let measurement = &catalog["databases"][0]["policies"][0]["measurements"][0];
         let slots = measurement["slots"].as_array().cloned().unwrap_or_default();
         slots.iter().map(|slot| slot["files"].clone()).collect()
     };
     assert_eq!(slots(&catalog), [4, 4, 4]);
-    let wanted = json!({ "db": "db", "to": "1999-01-01T00:00:00Z", "wait_secs": 60 }).to_string();
+    let request = json!({ "db": "db", "to": "1999-01-01T00:00:00Z", "wait_secs": 60 }).to_string();
     let compact = |body: &str| {
         let reply = client.send("POST", "/api/v1/compact", &[], body);
         let reply = reply.expect("a reply");
         (reply.status, reply.json())
     };
-    assert_eq!(compact(&wanted).0, 200);
-    assert_eq!(debt(client), 9, "it has no points of those times");
-    let url = ["compact", "--db", "db", "--wait", "--url", node.url()];
-    let (status, text) = run(&sandbox, &url);
+    assert_eq!(compact(&request).0, 200);
+    assert_eq!(
+        compaction_debt(client),
+        9,
+        "it has no points of those times"
+    );
+    let arguments = ["compact", "--db", "db", "--wait", "--url", node.url()];
+    let (status, text) = run(&sandbox, &arguments);
     assert_eq!(
         (status, text.as_str()),
         (Some(0), "compaction complete: 3 files\n")
     );
-    assert_eq!(debt(client), 0);
-    assert_eq!(slots(&json_of(&sandbox, "catalog")), [1, 1, 1]);
-    assert_eq!(client.rows("db", "SELECT sum(v), count(v) FROM m"), answer);
+    assert_eq!(compaction_debt(client), 0);
+    assert_eq!(slots(&inspect_json(&sandbox, "catalog")), [1, 1, 1]);
+    assert_eq!(
+        client.rows("db", "SELECT sum(v), count(v) FROM m"),
+        expected
+    );
     assert_eq!(compact("{\"db\": \"none\"}").0, 404);
-    let (status, mistake) = compact("{\"database\": \"db\"}");
-    assert_eq!(status, 400, "{mistake}");
+    let (status, error) = compact("{\"database\": \"db\"}");
+    assert_eq!(status, 400, "{error}");
     client.write("db", "n v=1");
-    let wal = json_of(&sandbox, "wal");
+    let wal = inspect_json(&sandbox, "wal");
     assert_eq!(wal["unflushed_entries"], 1, "{wal}");
-    assert_eq!(json_of(&sandbox, "verify")["files"], 3);
-    assert_eq!(json_of(&sandbox, "orphans")["missing"], json!([]));
+    assert_eq!(inspect_json(&sandbox, "verify")["files"], 3);
+    assert_eq!(inspect_json(&sandbox, "orphans")["missing"], json!([]));
     assert_eq!(
         client.rows("db", "SELECT v FROM n").len(),
         1,
@@ -111,7 +118,7 @@ fn files_are_merged_when_somebody_asks_and_commands_see_it_beside_the_node() {
 
 /// Simulates an operator who imports history without any order, compacts it and deletes a host.
 #[test]
-fn days_that_came_in_no_order_are_one_file_each_and_let_go_of_a_deleted_host() {
+fn compaction_yields_daily_files_and_purges_deleted_host() {
     let sandbox =
         Sandbox::new()
             .with("flush", "interval_secs", "1")
@@ -120,41 +127,41 @@ fn days_that_came_in_no_order_are_one_file_each_and_let_go_of_a_deleted_host() {
     let client = node.client();
     client.run("CREATE DATABASE db");
     let mut lines: Vec<String> = (0..3 * 24 * 50)
-        .map(|at| {
-            let (hour, host) = (at / 50, at % 50);
+        .map(|index| {
+            let (hour, host) = (index / 50, index % 50);
             let time = 20_000 * DAY_NS + hour * (DAY_NS / 24);
-            format!("m,host=h{host} v={at} {time}")
+            format!("m,host=h{host} v={index} {time}")
         })
         .collect();
-    let mut random = Random::new(7);
-    for at in (1..lines.len()).rev() {
-        lines.swap(at, random.below(at + 1));
+    let mut random = SplitMixRng::new(7);
+    for index in (1..lines.len()).rev() {
+        lines.swap(index, random.below(index + 1));
     }
     let compact = || {
         let body = "{\"db\": \"db\", \"wait_secs\": 40}";
         let reply = client.send("POST", "/api/v1/compact", &[], body);
         assert_eq!(reply.expect("a reply").status, 200);
     };
-    let flushed = || sandbox.data_files(".parquet").len();
+    let file_count = || sandbox.data_files(".parquet").len();
     for part in lines.chunks(900) {
-        let before = flushed();
+        let before = file_count();
         client.write("db", &part.join("\n"));
         wait::until("a flush", Duration::from_secs(30), || {
-            (flushed() > before).then_some(())
+            (file_count() > before).then_some(())
         });
     }
     // These points are in memory when the compaction is requested.
     client.write("db", &lines[..10].join("\n"));
     let query = "SELECT sum(v), count(v) FROM m GROUP BY host";
-    let answer = client.query("db", query);
+    let expected = client.query("db", query);
     compact();
     let days = || {
         wait::until("a file a day", Duration::from_secs(30), || {
-            (flushed() == 3).then(|| sandbox.data_files(".parquet"))
+            (file_count() == 3).then(|| sandbox.data_files(".parquet"))
         })
     };
     days();
-    assert_eq!(client.query("db", query), answer);
+    assert_eq!(client.query("db", query), expected);
     let _deleted = client.query("db", "DELETE FROM m WHERE host = 'h7'");
     compact();
     // Compacted files are deleted a moment later.
@@ -171,14 +178,14 @@ fn days_that_came_in_no_order_are_one_file_each_and_let_go_of_a_deleted_host() {
 }
 
 #[test]
-fn a_damaged_file_is_named_also_of_a_copy() {
+fn inspect_verify_names_corrupt_file() {
     // A compacted file would stay on disk for a moment, and nobody would miss it.
     let sandbox = Sandbox::new().with("compaction", "enabled", "false");
-    let node = filled(&sandbox);
+    let node = start_with_data(&sandbox);
     node.stop();
     let file = &sandbox.data_files(".parquet")[0];
-    let shown = file.to_string_lossy().into_owned();
-    let (status, text) = run(&sandbox, &["inspect", "parquet", &shown]);
+    let path = file.to_string_lossy().into_owned();
+    let (status, text) = run(&sandbox, &["inspect", "parquet", &path]);
     assert_eq!(status, Some(0), "{text}");
     assert!(
         text.contains("10 series") && text.contains("{host=h0}"),
@@ -197,14 +204,14 @@ fn a_damaged_file_is_named_also_of_a_copy() {
 }
 
 #[test]
-fn a_command_reaches_a_node_with_tls_as_an_admin() {
+fn command_connects_with_tls_and_admin_credentials() {
     let mut sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client()
         .run("CREATE USER root WITH PASSWORD 'secret' WITH ALL PRIVILEGES");
     node.stop();
-    let authority = Authority::new(sandbox.path(), "root");
-    let pair = authority.pair(sandbox.path(), "node", FAST);
+    let authority = CertificateAuthority::new(sandbox.path(), "root");
+    let pair = authority.issue(sandbox.path(), "node", FASTEST_KEY_KIND);
     sandbox.set("auth", "enabled", "true");
     sandbox.set("server", "tls_enabled", "true");
     sandbox.set("server", "tls_cert_path", &quoted(&pair.certificate));

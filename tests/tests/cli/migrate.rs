@@ -13,7 +13,7 @@ const START: i64 = 1_499_990_400_000_000_000;
 
 /// The points for an InfluxDB: all types, names with every escape, overwritten and deleted points, and a field whose type
 /// changes between shards.
-fn fill(old: &Client) {
+fn populate(old: &Client) {
     old.run("CREATE DATABASE home WITH DURATION INF SHARD DURATION 1d NAME \"for ever\"");
     old.run("CREATE RETENTION POLICY years ON home DURATION 5200w REPLICATION 1");
     old.run("CREATE DATABASE \"it's; \\\"odd\\\"\"");
@@ -40,7 +40,7 @@ fn fill(old: &Client) {
         old.write("home", &lines);
     }
     old.write("home", "before f=1 -5000000000000000000\nbefore f=2 -1\n");
-    let again: String = (0..500)
+    let overwrites: String = (0..500)
         .map(|n| {
             format!(
                 "m,host=h0,unit=°C f=-1 {}\n",
@@ -48,7 +48,7 @@ fn fill(old: &Client) {
             )
         })
         .collect();
-    old.write("home", &again);
+    old.write("home", &overwrites);
     let _deleted = old.query(
         "home",
         &format!("DELETE FROM m WHERE host = 'h3' AND time < {}", START + DAY),
@@ -78,15 +78,15 @@ const POINTS: [&str; 8] = [
 /// Statements that show users.
 const USERS: [&str; 2] = ["SHOW GRANTS FOR reader", "SHOW USERS"];
 
-fn answers(server: &Client, statements: &[&str]) -> Vec<Value> {
+fn query_all(server: &Client, statements: &[&str]) -> Vec<Value> {
     let statements = statements.iter();
     statements.map(|text| server.query("", text)).collect()
 }
 
 /// Fails with the first rows that differ.
-fn assert_equal(statements: &[&str], held: &[Value], now: &[Value]) {
-    let rows = |answer: &Value| -> Vec<String> {
-        let series = answer["results"][0]["series"].as_array();
+fn assert_equal(statements: &[&str], expected: &[Value], actual: &[Value]) {
+    let rows = |response: &Value| -> Vec<String> {
+        let series = response["results"][0]["series"].as_array();
         let series = series.into_iter().flatten();
         let rows = series.flat_map(|series| {
             let rows = series["values"].as_array().into_iter().flatten();
@@ -94,20 +94,23 @@ fn assert_equal(statements: &[&str], held: &[Value], now: &[Value]) {
         });
         rows.collect()
     };
-    for ((statement, held), now) in statements.iter().zip(held).zip(now) {
-        let (held, now) = (rows(held), rows(now));
-        let different = held.iter().zip(&now).find(|(held, now)| held != now);
+    for ((statement, expected), actual) in statements.iter().zip(expected).zip(actual) {
+        let (expected, actual) = (rows(expected), rows(actual));
+        let different = expected
+            .iter()
+            .zip(&actual)
+            .find(|(expected, actual)| expected != actual);
         assert_eq!(different, None, "{statement}");
-        assert_eq!(held.len(), now.len(), "{statement}");
+        assert_eq!(expected.len(), actual.len(), "{statement}");
     }
 }
 
-struct Said {
+struct CommandOutput {
     status: Option<i32>,
     text: String,
 }
 
-impl From<Output> for Said {
+impl From<Output> for CommandOutput {
     fn from(output: Output) -> Self {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Self {
@@ -118,33 +121,36 @@ impl From<Output> for Said {
 }
 
 /// A node, and the commands that fill it.
-struct New {
+struct TargetNode {
     sandbox: Sandbox,
     node: Node,
 }
 
-impl New {
+impl TargetNode {
     fn start() -> Self {
         let sandbox = Sandbox::new();
         let node = sandbox.start();
         Self { sandbox, node }
     }
 
-    fn command(&self, what: &str, from: &str) -> Command {
+    fn command(&self, subcommand: &str, from: &str) -> Command {
         let state = self.sandbox.path().join("state");
         let state = state.to_str().expect("a path");
-        let mut arguments = vec!["migrate", what, "--to", self.node.url()];
-        if what != "finish" {
+        let mut arguments = vec!["migrate", subcommand, "--to", self.node.url()];
+        if subcommand != "finish" {
             arguments.extend(["--from", from]);
         }
-        if what != "plan" {
+        if subcommand != "plan" {
             arguments.extend(["--state", state]);
         }
         self.sandbox.command(&arguments)
     }
 
-    fn migrate(&self, what: &str, from: &str) -> Said {
-        self.command(what, from).output().expect("it runs").into()
+    fn migrate(&self, subcommand: &str, from: &str) -> CommandOutput {
+        self.command(subcommand, from)
+            .output()
+            .expect("it runs")
+            .into()
     }
 }
 
@@ -153,59 +159,69 @@ fn path(directory: &Path) -> &str {
 }
 
 #[test]
-fn everything_comes_along_from_files_backups_and_a_running_server() {
+fn migrates_from_files_backups_and_running_server() {
     let old = InfluxDb::start().unwrap();
-    fill(old.client());
-    let points = answers(old.client(), &POINTS);
-    let users = answers(old.client(), &USERS);
+    populate(old.client());
+    let points = query_all(old.client(), &POINTS);
+    let users = query_all(old.client(), &USERS);
     let backups = tempfile::tempdir().unwrap();
     let [portable, legacy] = ["portable", "legacy"].map(|name| backups.path().join(name));
     old.back_up(&portable, None);
     old.back_up(&legacy, Some("home"));
 
-    let live = New::start();
-    let said = live.migrate("run", old.client().url());
-    assert_eq!(said.status, Some(3), "{}", said.text);
-    assert!(said.text.contains("\"boss\" is missing"), "{}", said.text);
-    assert_equal(&POINTS, &points, &answers(live.node.client(), &POINTS));
+    let live = TargetNode::start();
+    let output = live.migrate("run", old.client().url());
+    assert_eq!(output.status, Some(3), "{}", output.text);
+    assert!(
+        output.text.contains("\"boss\" is missing"),
+        "{}",
+        output.text
+    );
+    assert_equal(&POINTS, &points, &query_all(live.node.client(), &POINTS));
 
     let files = old.stop();
-    for place in [files.path(), &portable, &legacy] {
-        let new = New::start();
-        let said = new.migrate("plan", path(place));
-        assert_eq!(said.status, Some(0), "{}", said.text);
-        assert!(said.text.contains("5200w"), "{}", said.text);
-        let said = new.migrate("run", path(place));
-        let status = if place == legacy { 3 } else { 0 };
-        assert_eq!(said.status, Some(status), "{}", said.text);
-        assert!(said.text.contains("equal"), "{place:?}: {}", said.text);
+    for source in [files.path(), &portable, &legacy] {
+        let target = TargetNode::start();
+        let output = target.migrate("plan", path(source));
+        assert_eq!(output.status, Some(0), "{}", output.text);
+        assert!(output.text.contains("5200w"), "{}", output.text);
+        let output = target.migrate("run", path(source));
+        let status = if source == legacy { 3 } else { 0 };
+        assert_eq!(output.status, Some(status), "{}", output.text);
+        assert!(output.text.contains("equal"), "{source:?}: {}", output.text);
         // The older form has the points of a single database.
-        let count = if place == legacy { 5 } else { POINTS.len() };
-        let now = answers(new.node.client(), &POINTS[..count]);
-        assert_equal(&POINTS, &points, &now);
-        assert_equal(&USERS, &users, &answers(new.node.client(), &USERS));
+        let count = if source == legacy { 5 } else { POINTS.len() };
+        let actual = query_all(target.node.client(), &POINTS[..count]);
+        assert_equal(&POINTS, &points, &actual);
+        assert_equal(&USERS, &users, &query_all(target.node.client(), &USERS));
     }
     // The points of the running server equal those in its files.
-    let said = live.migrate("verify", path(files.path()));
-    assert_eq!(said.status, Some(0), "{}", said.text);
+    let output = live.migrate("verify", path(files.path()));
+    assert_eq!(output.status, Some(0), "{}", output.text);
 }
 
 #[test]
-fn passwords_stay_and_queries_wait_for_the_end() {
+fn passwords_survive_and_continuous_queries_wait_for_finish() {
     let old = InfluxDb::start().unwrap();
-    fill(old.client());
+    populate(old.client());
     let files = old.stop();
-    let new = New::start();
-    let said = new.migrate("run", path(files.path()));
-    assert_eq!(said.status, Some(0), "{}", said.text);
-    let queries = || new.node.client().rows("", "SHOW CONTINUOUS QUERIES").len();
+    let target = TargetNode::start();
+    let output = target.migrate("run", path(files.path()));
+    assert_eq!(output.status, Some(0), "{}", output.text);
+    let queries = || {
+        target
+            .node
+            .client()
+            .rows("", "SHOW CONTINUOUS QUERIES")
+            .len()
+    };
     assert_eq!(queries(), 0);
-    let said = new.migrate("finish", "");
-    assert_eq!(said.status, Some(0), "{}", said.text);
+    let output = target.migrate("finish", "");
+    assert_eq!(output.status, Some(0), "{}", output.text);
     assert_eq!(queries(), 1);
 
-    new.node.stop();
-    let mut sandbox = new.sandbox;
+    target.node.stop();
+    let mut sandbox = target.sandbox;
     sandbox.set("auth", "enabled", "true");
     let node = sandbox.start();
     let login = |user: &str, password: &str| {
@@ -214,8 +230,8 @@ fn passwords_stay_and_queries_wait_for_the_end() {
             .iter()
             .map(|(name, value)| format!("&{name}={}", process_tests::client::encode(value)))
             .collect();
-        let target = format!("/query?db=home&q=SHOW+MEASUREMENTS{parameters}");
-        node.client().get(&target).status
+        let url_path = format!("/query?db=home&q=SHOW+MEASUREMENTS{parameters}");
+        node.client().get(&url_path).status
     };
     // The second login finds another hash than the first.
     for _ in 0..2 {
@@ -226,48 +242,52 @@ fn passwords_stay_and_queries_wait_for_the_end() {
 }
 
 #[test]
-fn what_is_missing_or_damaged_is_named() {
+fn verify_names_series_with_missing_point() {
     let old = InfluxDb::start().unwrap();
-    fill(old.client());
+    populate(old.client());
     // A second start writes the WAL to files.
     let files = old.stop();
-    let new = New::start();
-    let said = new.migrate("run", path(files.path()));
-    assert_eq!(said.status, Some(0), "{}", said.text);
+    let target = TargetNode::start();
+    let output = target.migrate("run", path(files.path()));
+    assert_eq!(output.status, Some(0), "{}", output.text);
     let delete = format!(
         "DELETE FROM m WHERE host = 'h5' AND time = {}",
         START + 5 * 21_000_000_000
     );
-    let _deleted = new.node.client().query("home", &delete);
-    let said = new.migrate("verify", path(files.path()));
-    assert_eq!(said.status, Some(5), "{}", said.text);
-    assert!(said.text.contains("host=h5"), "{}", said.text);
-    assert!(!said.text.contains("host=h6"), "{}", said.text);
+    let _deleted = target.node.client().query("home", &delete);
+    let output = target.migrate("verify", path(files.path()));
+    assert_eq!(output.status, Some(5), "{}", output.text);
+    assert!(output.text.contains("host=h5"), "{}", output.text);
+    assert!(!output.text.contains("host=h6"), "{}", output.text);
 }
 
 #[test]
-fn an_interrupted_run_continues() {
+fn interrupted_run_resumes() {
     let old = InfluxDb::start().unwrap();
-    fill(old.client());
-    let points = answers(old.client(), &POINTS);
+    populate(old.client());
+    let points = query_all(old.client(), &POINTS);
     let files = old.stop();
-    let new = New::start();
-    for pause in [20, 60, 100, 140] {
-        let mut running = new
+    let target = TargetNode::start();
+    for delay_ms in [20, 60, 100, 140] {
+        let mut child = target
             .command("run", path(files.path()))
             .spawn()
             .expect("it runs");
-        let _ended = wait::within(Duration::from_millis(pause), || running.try_wait().ok()?);
+        let _status = wait::within(Duration::from_millis(delay_ms), || child.try_wait().ok()?);
         // It may have ended before.
-        let _gone = running.kill();
-        running.wait().expect("it ends");
+        let _ignored = child.kill();
+        child.wait().expect("it ends");
     }
-    let said = new.migrate("run", path(files.path()));
-    assert_eq!(said.status, Some(0), "{}", said.text);
-    assert_equal(&POINTS, &points, &answers(new.node.client(), &POINTS));
-    let said = new.migrate("run", path(files.path()));
-    assert_eq!(said.status, Some(0), "{}", said.text);
-    assert!(said.text.contains("9 shards unchanged"), "{}", said.text);
+    let output = target.migrate("run", path(files.path()));
+    assert_eq!(output.status, Some(0), "{}", output.text);
+    assert_equal(&POINTS, &points, &query_all(target.node.client(), &POINTS));
+    let output = target.migrate("run", path(files.path()));
+    assert_eq!(output.status, Some(0), "{}", output.text);
+    assert!(
+        output.text.contains("9 shards unchanged"),
+        "{}",
+        output.text
+    );
 }
 
 #[test]
@@ -278,19 +298,19 @@ fn run_that_would_undo_newer_data_is_rejected() {
         server.client().write("d", "m v=1 1\nm v=2 2");
     }
     let (files, other) = (old.stop(), other.stop());
-    let new = New::start();
-    let client = new.node.client();
-    let expect = |said: Said, status, text: &str| {
-        assert_eq!(said.status, Some(status), "{}", said.text);
-        assert!(said.text.contains(text), "{}", said.text);
+    let target = TargetNode::start();
+    let client = target.node.client();
+    let expect = |output: CommandOutput, status, text: &str| {
+        assert_eq!(output.status, Some(status), "{}", output.text);
+        assert!(output.text.contains(text), "{}", output.text);
     };
     // A delete from before the migration does not hide its points.
     client.run("CREATE DATABASE d");
     client.write("d", "m v=0 1");
     let _dropped = client.query("d", "DROP MEASUREMENT m");
-    expect(new.migrate("run", path(files.path())), 0, "equal");
+    expect(target.migrate("run", path(files.path())), 0, "equal");
     expect(
-        new.migrate("run", path(other.path())),
+        target.migrate("run", path(other.path())),
         1,
         "another InfluxDB",
     );
@@ -309,43 +329,43 @@ fn run_that_would_undo_newer_data_is_rejected() {
     };
     assert_eq!(copy(), 204);
     expect(
-        new.migrate("finish", ""),
+        target.migrate("finish", ""),
         1,
         "after the source of the last run",
     );
-    expect(new.migrate("run", path(files.path())), 0, "equal");
-    expect(new.migrate("finish", ""), 0, "migration finished");
+    expect(target.migrate("run", path(files.path())), 0, "equal");
+    expect(target.migrate("finish", ""), 0, "migration finished");
     assert_eq!(copy(), 409);
 
     let _deleted = client.query("d", "DELETE FROM m WHERE time = 1");
-    expect(new.migrate("run", path(files.path())), 1, "is finished");
+    expect(target.migrate("run", path(files.path())), 1, "is finished");
     assert_eq!(client.rows("d", "SELECT v FROM m").len(), 1);
 }
 
 #[test]
-fn final_run_frees_fields_that_influxdb_has_dropped_and_must_be_whole() {
+fn final_run_releases_dropped_fields_and_must_be_complete() {
     let old = InfluxDb::start().unwrap();
     old.client().run("CREATE DATABASE d");
     old.client().write("d", "k v=1i,w=1 1\nz v=1 1");
-    let mut new = New::start();
-    assert_eq!(new.migrate("run", old.client().url()).status, Some(0));
+    let mut target = TargetNode::start();
+    assert_eq!(target.migrate("run", old.client().url()).status, Some(0));
     let _dropped = old.client().query("d", "DROP MEASUREMENT k");
     old.client().write("d", "k v=\"s\" 1");
     let statements = ["SHOW FIELD KEYS ON d", "SELECT * FROM d..k"];
-    let expected = answers(old.client(), &statements);
+    let expected = query_all(old.client(), &statements);
     let files = old.stop();
 
-    let mut partial = new.command("run", path(files.path()));
+    let mut partial = target.command("run", path(files.path()));
     let partial = partial.args(["--start", "1970-01-02T00:00:00Z"]).output();
     assert!(partial.unwrap().status.success());
-    assert_eq!(new.migrate("finish", "").status, Some(1));
+    assert_eq!(target.migrate("finish", "").status, Some(1));
     for step in ["run", "finish"] {
-        let said = new.migrate(step, path(files.path()));
-        assert_eq!(said.status, Some(0), "{}", said.text);
-        assert_eq!(answers(new.node.client(), &statements), expected);
-        new.node.stop();
-        new.node = new.sandbox.start();
-        assert_eq!(answers(new.node.client(), &statements), expected);
+        let output = target.migrate(step, path(files.path()));
+        assert_eq!(output.status, Some(0), "{}", output.text);
+        assert_eq!(query_all(target.node.client(), &statements), expected);
+        target.node.stop();
+        target.node = target.sandbox.start();
+        assert_eq!(query_all(target.node.client(), &statements), expected);
     }
-    new.node.client().write("d", "k v=\"t\" 2");
+    target.node.client().write("d", "k v=\"t\" 2");
 }

@@ -32,7 +32,7 @@ fn for_each_seed(count_variable: &str, default_count: u64, run: fn(u64)) {
 }
 
 #[test]
-fn move_under_random_changes_ends_as_the_ledger_says() {
+fn migration_under_random_changes_matches_ledger() {
     for_each_seed("MIGRATION_SEEDS", 3, scenario::run);
 }
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::replay::{assert_written, results, send};
 
 /// Sends all parameters in the URL, an empty `rp`, and an empty body labelled as JSON.
-fn ask(client: &Client, database: &str, statements: &str) -> Vec<Value> {
+fn send_query(client: &Client, database: &str, statements: &str) -> Vec<Value> {
     let target = format!("/query?db={database}&epoch=ms&rp=&q={}", encode(statements));
     results(&send(
         client,
@@ -19,7 +19,7 @@ fn ask(client: &Client, database: &str, statements: &str) -> Vec<Value> {
 }
 
 #[test]
-fn it_takes_the_server_for_an_open_source_influxdb() {
+fn ping_identifies_oss_build() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let ping = send(node.client(), "GET", "/ping", &[], ());
@@ -28,7 +28,7 @@ fn it_takes_the_server_for_an_open_source_influxdb() {
 }
 
 #[test]
-fn the_host_page_asks_for_seven_things_at_once() {
+fn host_page_multi_statement_query_works() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -41,13 +41,19 @@ fn the_host_page_asks_for_seven_things_at_once() {
         SELECT mean(\"Processor_Queue_Length\") FROM win_system WHERE time > now() - 10m GROUP BY host;\
         SELECT non_negative_derivative(mean(\"System_Up_Time\")) AS deltaUptime FROM win_system WHERE time > now() - 10m GROUP BY host, time(1m) fill(0);\
         SHOW TAG VALUES WITH KEY = \"host\"";
-    let answer = ask(client, "telegraf", statements);
-    assert_eq!(answer.len(), 7);
-    assert_eq!(answer[0]["series"][0]["values"][0][1], json!(3));
-    assert_eq!(answer[1]["series"].as_array().map(Vec::len), Some(2));
-    assert_eq!(answer[3], json!({"statement_id": 3}));
-    assert_eq!(answer[6]["series"].as_array().map(Vec::len), Some(2));
-    let layouts = ask(
+    let statement_results = send_query(client, "telegraf", statements);
+    assert_eq!(statement_results.len(), 7);
+    assert_eq!(statement_results[0]["series"][0]["values"][0][1], json!(3));
+    assert_eq!(
+        statement_results[1]["series"].as_array().map(Vec::len),
+        Some(2)
+    );
+    assert_eq!(statement_results[3], json!({"statement_id": 3}));
+    assert_eq!(
+        statement_results[6]["series"].as_array().map(Vec::len),
+        Some(2)
+    );
+    let layouts = send_query(
         client,
         "telegraf",
         "show series from /^cpu$|^mem$/ where host = 'a'",
@@ -59,7 +65,7 @@ fn the_host_page_asks_for_seven_things_at_once() {
 }
 
 #[test]
-fn the_administration_page_lists_and_changes() {
+fn admin_page_statements_work() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -71,17 +77,17 @@ fn the_administration_page_lists_and_changes() {
         "DROP USER \"u\"",
     ] {
         assert_eq!(
-            ask(client, "", statement),
+            send_query(client, "", statement),
             [json!({"statement_id": 0})],
             "{statement}"
         );
     }
-    let policies = ask(client, "", "SHOW RETENTION POLICIES ON \"my db\"");
+    let policies = send_query(client, "", "SHOW RETENTION POLICIES ON \"my db\"");
     let values = &policies[0]["series"][0]["values"];
     // Chronograf reads these columns by position.
-    let known = values[1].as_array().map(|row| &row[..5]);
-    let wanted = json!(["week", "336h0m0s", "24h0m0s", 1, true]);
-    assert_eq!(known, wanted.as_array().map(Vec::as_slice));
+    let actual = values[1].as_array().map(|row| &row[..5]);
+    let expected = json!(["week", "336h0m0s", "24h0m0s", 1, true]);
+    assert_eq!(actual, expected.as_array().map(Vec::as_slice));
     for statement in [
         "SHOW DATABASES",
         "SHOW USERS",
@@ -95,9 +101,9 @@ fn the_administration_page_lists_and_changes() {
         "SHOW CONTINUOUS QUERIES",
         "SHOW SUBSCRIPTIONS",
     ] {
-        assert_eq!(ask(client, "", statement).len(), 1, "{statement}");
+        assert_eq!(send_query(client, "", statement).len(), 1, "{statement}");
     }
-    let queries = ask(client, "", "SHOW QUERIES");
+    let queries = send_query(client, "", "SHOW QUERIES");
     assert_eq!(
         queries[0]["series"][0]["columns"],
         json!(["qid", "query", "database", "duration", "status", "user"])
@@ -106,11 +112,11 @@ fn the_administration_page_lists_and_changes() {
 
 /// Annotations are points in a separate database.
 #[test]
-fn annotations_are_written_and_found() {
+fn annotations_round_trip() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
-    let _created = ask(client, "", "CREATE DATABASE chronograf");
+    let _created = send_query(client, "", "CREATE DATABASE chronograf");
     let line = "annotations,id=ea0aa94b deleted=false,modified_time_ns=1700000000000000001i,start_time=1700000000000000000i,text=\"my\\\"thing\",type=\"\" 1700000000000000000\n";
     assert_written(&send(
         client,
@@ -120,6 +126,9 @@ fn annotations_are_written_and_found() {
         line,
     ));
     let query = "SELECT * FROM \"annotations\" WHERE \"deleted\" = false AND time >= 1600000000000000000ns AND \"start_time\" <= 1800000000000000000 ORDER BY time DESC";
-    let found = ask(client, "chronograf", query);
-    assert_eq!(found[0]["series"][0]["values"][0][5], json!("my\"thing"));
+    let annotations = send_query(client, "chronograf", query);
+    assert_eq!(
+        annotations[0]["series"][0]["values"][0][5],
+        json!("my\"thing")
+    );
 }

@@ -8,7 +8,7 @@ use process_tests::{Sandbox, tools, wait};
 use serde_json::Value;
 
 #[test]
-fn it_sends_by_udp() {
+fn udp_plugin_writes_points() {
     let program = match tools::program("collectd", "collectd-core") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("collectd", &reason),
@@ -36,12 +36,12 @@ fn it_sends_by_udp() {
         let series = reply.json()["results"][0]["series"][0]["values"].clone();
         series.as_array().filter(|series| series.len() > 2).cloned()
     });
-    let has = |part: &str| {
+    let has_series = |part: &str| {
         let mut texts = series.iter().filter_map(|row| row[0].as_str());
         texts.any(|text| text.contains(part))
     };
     assert!(
-        has("load") && has("memory") && has("a\\ host"),
+        has_series("load") && has_series("memory") && has_series("a\\ host"),
         "{}",
         Value::from(series.clone())
     );

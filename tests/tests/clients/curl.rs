@@ -14,21 +14,21 @@ fn curl(arguments: &[&str]) -> String {
 }
 
 #[test]
-fn scripts_create_write_and_ask() {
+fn curl_creates_writes_and_queries() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let at = |path: &str| format!("{}{path}", node.url());
-    let done = "{\"results\":[{\"statement_id\":0}]}\n";
+    let url = |path: &str| format!("{}{path}", node.url());
+    let empty_result = "{\"results\":[{\"statement_id\":0}]}\n";
     assert_eq!(
         curl(&[
             "-XPOST",
-            &at("/query"),
+            &url("/query"),
             "--data-urlencode",
             "q=CREATE DATABASE cron"
         ]),
-        done
+        empty_result
     );
-    let write = at("/write?db=cron&precision=s");
+    let write = url("/write?db=cron&precision=s");
     assert_eq!(
         curl(&[
             "-i",
@@ -57,9 +57,9 @@ fn scripts_create_write_and_ask() {
         ]),
         ""
     );
-    let asked = curl(&[
+    let response = curl(&[
         "-G",
-        &at("/query?pretty=true"),
+        &url("/query?pretty=true"),
         "--data-urlencode",
         "db=cron",
         "--data-urlencode",
@@ -68,14 +68,14 @@ fn scripts_create_write_and_ask() {
         "q=SELECT max(v) FROM load",
     ]);
     assert!(
-        asked.contains("\"max\"\n") && asked.contains("1700000060,\n"),
-        "{asked}"
+        response.contains("\"max\"\n") && response.contains("1700000060,\n"),
+        "{response}"
     );
     let csv = curl(&[
         "-H",
         "Accept: application/csv",
         "-G",
-        &at("/query"),
+        &url("/query"),
         "--data-urlencode",
         "db=cron",
         "--data-urlencode",
@@ -84,7 +84,11 @@ fn scripts_create_write_and_ask() {
     assert_eq!(csv, "name,tags,time,v\nload,,1700000060000000000,1\n");
     let statements = sandbox.path().join("queries.txt");
     fs::write(&statements, "SHOW DATABASES; SHOW MEASUREMENTS ON cron").unwrap();
-    let both = curl(&["-F", &format!("q=<{}", statements.display()), &at("/query")]);
+    let both = curl(&[
+        "-F",
+        &format!("q=<{}", statements.display()),
+        &url("/query"),
+    ]);
     assert!(
         both.contains("[[\"cron\"]]") && both.contains("[[\"load\"]]"),
         "{both}"

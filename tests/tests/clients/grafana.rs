@@ -8,7 +8,7 @@ use crate::replay::{FORM, assert_error, results, rows, send};
 
 const PANEL: &str = "SELECT mean(\"usage\") FROM \"cpu\" WHERE (\"host\"::tag =~ /^a$/) AND time >= 1700000000000ms and time <= 1700000060000ms GROUP BY time(30s), \"host\"::tag fill(null)";
 
-fn filled(sandbox: &Sandbox) -> Node {
+fn start_with_data(sandbox: &Sandbox) -> Node {
     let node = sandbox.start();
     node.client().run("CREATE DATABASE graf");
     node.client().write(
@@ -31,9 +31,9 @@ fn get(client: &Client, parameters: &str, query: &str) -> process_tests::Reply {
 }
 
 #[test]
-fn the_health_check_wants_measurements() {
+fn health_check_lists_measurements() {
     let sandbox = Sandbox::new();
-    let node = filled(&sandbox);
+    let node = start_with_data(&sandbox);
     let client = node.client();
     let reply = get(client, "db=graf&epoch=ms", "SHOW measurements");
     assert_eq!(rows(&reply), [json!(["cpu"]), json!(["notes"])]);
@@ -50,9 +50,9 @@ fn the_health_check_wants_measurements() {
 }
 
 #[test]
-fn the_editor_lists_policies() {
+fn query_editor_lists_policies() {
     let sandbox = Sandbox::new();
-    let node = filled(&sandbox);
+    let node = start_with_data(&sandbox);
     let reply = get(
         node.client(),
         "db=graf&epoch=ms",
@@ -66,13 +66,13 @@ fn the_editor_lists_policies() {
 
 /// The streaming parser depends on the order of the document.
 #[test]
-fn a_panel_gets_columns_before_values_in_each_way_it_asks() {
+fn panel_response_orders_columns_before_values() {
     let sandbox = Sandbox::new();
-    let node = filled(&sandbox);
+    let node = start_with_data(&sandbox);
     let client = node.client();
-    let answer = get(client, "db=graf&epoch=ms", PANEL);
+    let response = get(client, "db=graf&epoch=ms", PANEL);
     assert_eq!(
-        answer.text(),
+        response.text(),
         "{\"results\":[{\"statement_id\":0,\"series\":[{\"name\":\"cpu\",\"tags\":{\"host\":\"a\"},\"columns\":[\"time\",\"mean\"],\"values\":[[1699999980000,1],[1700000010000,null],[1700000040000,2]]}]}]}\n"
     );
     // POST requests have the statement in a form and other parameters in the URL.
@@ -84,7 +84,7 @@ fn a_panel_gets_columns_before_values_in_each_way_it_asks() {
         &[FORM],
         form.as_str(),
     );
-    assert_eq!(posted.body, answer.body);
+    assert_eq!(posted.body, response.body);
     let chunked = send(
         client,
         "POST",
@@ -92,7 +92,7 @@ fn a_panel_gets_columns_before_values_in_each_way_it_asks() {
         &[FORM],
         form.as_str(),
     );
-    assert_eq!(chunked.body, answer.body);
+    assert_eq!(chunked.body, response.body);
     // The browser access of old versions sends credentials as parameters, and several statements.
     let both = format!("{PANEL};{PANEL}");
     let reply = get(client, "u=root&p=root&db=graf&epoch=ms", &both);
@@ -103,9 +103,9 @@ fn a_panel_gets_columns_before_values_in_each_way_it_asks() {
 }
 
 #[test]
-fn annotations_are_rows_with_texts() {
+fn annotation_query_returns_text_rows() {
     let sandbox = Sandbox::new();
-    let node = filled(&sandbox);
+    let node = start_with_data(&sandbox);
     let query = "select text, tags from notes where time >= 1700000000000ms and time <= 1700000060000ms order by time desc limit 100";
     let reply = get(node.client(), "db=graf&epoch=ms", query);
     assert_eq!(
@@ -116,9 +116,9 @@ fn annotations_are_rows_with_texts() {
 
 /// The panel shows the `error` of unsuccessful responses.
 #[test]
-fn a_faulty_query_says_what_is_wrong_with_it() {
+fn invalid_query_returns_error_message() {
     let sandbox = Sandbox::new();
-    let node = filled(&sandbox);
+    let node = start_with_data(&sandbox);
     let reply = get(node.client(), "db=graf&epoch=ms", "SELECT mean( FROM cpu");
     let text = reply.json()["error"]
         .as_str()

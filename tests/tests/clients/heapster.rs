@@ -3,23 +3,23 @@
 use process_tests::Sandbox;
 use serde_json::json;
 
-use crate::replay::{assert_done, assert_error, assert_written, send};
+use crate::replay::{assert_empty_result, assert_error, assert_written, send};
 
 /// It writes to the policy `default`, which InfluxDB has not created on its own since 1.0. With both servers, users
 /// must create it first.
 #[test]
-fn it_writes_to_the_policy_it_names() {
+fn sink_writes_once_default_policy_exists() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     let create = "/query?q=CREATE%20DATABASE%20k8s&params=null";
     for _ in 0..2 {
-        assert_done(&send(client, "POST", create, &[("Content-Type", "")], ""));
+        assert_empty_result(&send(client, "POST", create, &[("Content-Type", "")], ""));
     }
     let target = "/write?consistency=&db=k8s&precision=&rp=default";
     let lines = "cpu/usage_rate,nodename=n1,type=node value=5i 1700000000000000000\n";
-    let refused = send(client, "POST", target, &[("Content-Type", "")], lines);
-    assert_error(&refused, 500, "retention policy not found: default");
+    let rejection = send(client, "POST", target, &[("Content-Type", "")], lines);
+    assert_error(&rejection, 500, "retention policy not found: default");
     client.run("CREATE RETENTION POLICY \"default\" ON k8s DURATION 0d REPLICATION 1 DEFAULT");
     assert_written(&send(
         client,

@@ -9,7 +9,7 @@ use crate::script;
 
 /// It tests its connection with an empty write, and then writes one measurement per unit.
 #[test]
-fn the_integration_connects_writes_and_reads() {
+fn integration_connects_writes_and_reads() {
     let python = match tools::python(&["influxdb==5.3.2"]) {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("Home Assistant", &reason),
@@ -32,11 +32,11 @@ fn the_integration_connects_writes_and_reads() {
 
 /// In the mode for version 2, an empty body tests the connection.
 #[test]
-fn the_mode_for_version_2_tests_its_connection() {
+fn v2_mode_connection_test_succeeds() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE home_assistant");
     let target = "/api/v2/write?org=home&bucket=home_assistant&precision=ns";
-    let head = [("Authorization", "Token user:password")];
-    assert_written(&send(node.client(), "POST", target, &head, ""));
+    let headers = [("Authorization", "Token user:password")];
+    assert_written(&send(node.client(), "POST", target, &headers, ""));
 }

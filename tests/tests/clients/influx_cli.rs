@@ -16,7 +16,7 @@ fn influx(node: &Node, arguments: &[&str]) -> Option<String> {
 }
 
 #[test]
-fn the_influx_cli_creates_inserts_and_selects() {
+fn cli_creates_inserts_and_selects() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let Some(printed) = influx(&node, &["-execute", "CREATE DATABASE cli"]) else {
@@ -61,7 +61,7 @@ fn the_influx_cli_creates_inserts_and_selects() {
 }
 
 #[test]
-fn the_influx_cli_imports_a_dump() {
+fn cli_imports_dump() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let mut dump = String::from(

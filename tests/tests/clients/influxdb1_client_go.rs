@@ -7,7 +7,7 @@ use process_tests::{Sandbox, tools};
 use crate::script;
 
 #[test]
-fn the_library_works() {
+fn library_smoke_test_passes() {
     let program = match tools::go(&script("influxdb1_client.go")) {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("the Go library", &reason),

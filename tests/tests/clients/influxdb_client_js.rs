@@ -7,7 +7,7 @@ use process_tests::{Sandbox, tools};
 use crate::script;
 
 #[test]
-fn the_library_writes_and_is_told_of_influxql() {
+fn library_writes_and_flux_error_suggests_influxql() {
     let home = match tools::npm(&["@influxdata/influxdb-client@1.35.0"]) {
         Ok(home) => home,
         Err(reason) => return tools::cannot_run("the Node.js library of 2.x", &reason),

@@ -7,7 +7,7 @@ use process_tests::{Sandbox, tools};
 use crate::script;
 
 #[test]
-fn the_library_writes_deletes_and_is_told_of_influxql() {
+fn library_writes_deletes_and_flux_error_suggests_influxql() {
     let python = match tools::python(&["influxdb-client==1.50.0"]) {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("the Python library of 2.x", &reason),

@@ -3,11 +3,11 @@
 use process_tests::Sandbox;
 use serde_json::json;
 
-use crate::replay::{FORM, assert_done, assert_error, assert_written, results, rows, send};
+use crate::replay::{FORM, assert_empty_result, assert_error, assert_written, results, rows, send};
 
 /// The library uses MessagePack only with version 1.4 or later.
 #[test]
-fn it_pings_writes_and_asks() {
+fn library_pings_writes_and_queries() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -23,34 +23,34 @@ fn it_pings_writes_and_asks() {
     assert!(numbers[0] == 1 && numbers[1] >= 4, "{version}");
 
     let create = "q=CREATE%20DATABASE%20%22java%22";
-    assert_done(&send(client, "POST", "/query", &[FORM, agent], create));
+    assert_empty_result(&send(client, "POST", "/query", &[FORM, agent], create));
     let text = ("Content-Type", "text/plain; charset=utf-8");
     let target = "/write?db=java&rp=autogen&precision=n&consistency=one";
     let lines = "cpu,atag=test1 idle=90i,system=5.0 1600000000000000000\n";
     assert_written(&send(client, "POST", target, &[text, agent], lines));
 
     let select = "/query?db=java&epoch=ns&q=SELECT%20%2A%20FROM%20cpu";
-    let answer = send(client, "GET", select, &[agent], ());
+    let response = send(client, "GET", select, &[agent], ());
     assert_eq!(
-        rows(&answer),
+        rows(&response),
         [json!([1_600_000_000_000_000_000_i64, "test1", 90, 5])]
     );
-    let packed = send(
+    let msgpack = send(
         client,
         "GET",
         select,
         &[("Accept", "application/x-msgpack")],
         (),
     );
-    assert_eq!(packed.header("Content-Type"), "application/x-msgpack");
+    assert_eq!(msgpack.header("Content-Type"), "application/x-msgpack");
     assert!(
-        packed.body.starts_with(b"\x81\xa7results"),
+        msgpack.body.starts_with(b"\x81\xa7results"),
         "{:?}",
-        packed.text()
+        msgpack.text()
     );
     let bound = "q=SELECT%20idle%20FROM%20cpu%20WHERE%20atag%20%3D%20%24t&params=%7B%22t%22%3A%22test1%22%7D";
-    let answer = send(client, "POST", "/query?db=java&epoch=ms", &[FORM], bound);
-    assert_eq!(rows(&answer), [json!([1_600_000_000_000_i64, 90])]);
+    let response = send(client, "POST", "/query?db=java&epoch=ms", &[FORM], bound);
+    assert_eq!(rows(&response), [json!([1_600_000_000_000_i64, 90])]);
     let drop = send(
         client,
         "POST",
@@ -63,7 +63,7 @@ fn it_pings_writes_and_asks() {
 
 /// The library decides by words in the message whether to repeat a batch.
 #[test]
-fn the_texts_of_errors_decide_what_is_sent_again() {
+fn error_texts_match_library_retry_rules() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

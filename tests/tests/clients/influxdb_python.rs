@@ -7,7 +7,7 @@ use process_tests::{Sandbox, tools};
 use crate::script;
 
 #[test]
-fn the_library_works() {
+fn library_smoke_test_passes() {
     let python = match tools::python(&["influxdb==5.3.2"]) {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("the Python library", &reason),

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::replay::{assert_written, results, rows, send};
 
-fn ask(client: &Client, statement: &str) -> process_tests::Reply {
+fn query(client: &Client, statement: &str) -> process_tests::Reply {
     let target = format!(
         "/query?db=iobroker&epoch=&q={}&rp=&params=%7B%7D",
         encode(statement)
@@ -15,16 +15,16 @@ fn ask(client: &Client, statement: &str) -> process_tests::Reply {
 }
 
 #[test]
-fn it_sets_its_retention_and_stores_states() {
+fn adapter_sets_retention_and_stores_states() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     let create = format!("/query?q={}", encode("create database \"iobroker\""));
     assert_eq!(results(&send(client, "POST", &create, &[], "")).len(), 1);
     // The adapter parses durations with a pattern for hours, minutes and seconds.
-    let shown = rows(&ask(client, "show retention policies on \"iobroker\""));
+    let policies = rows(&query(client, "show retention policies on \"iobroker\""));
     assert_eq!(
-        shown,
+        policies,
         [json!(["autogen", "0s", "168h0m0s", 1, true, "0s", "0s"])]
     );
     let alter = "ALTER RETENTION POLICY autogen ON iobroker DURATION 31536000s REPLICATION 1 SHARD DURATION 604800s DEFAULT";
@@ -39,9 +39,9 @@ fn it_sets_its_retention_and_stores_states() {
         .len(),
         1
     );
-    let shown = rows(&ask(client, "show retention policies on \"iobroker\""));
+    let policies = rows(&query(client, "show retention policies on \"iobroker\""));
     assert_eq!(
-        shown,
+        policies,
         [json!([
             "autogen",
             "8760h0m0s",
@@ -62,10 +62,10 @@ fn it_sets_its_retention_and_stores_states() {
         lines,
     ));
     let select = "SELECT value FROM \"system.adapter.admin.0.memRss\" WHERE time > '2020-01-01T00:00:00.000Z' ORDER BY time DESC LIMIT 1";
-    assert_eq!(rows(&ask(client, select))[0][1], json!(71.5));
-    let listed = rows(&ask(
+    assert_eq!(rows(&query(client, select))[0][1], json!(71.5));
+    let field_keys = rows(&query(
         client,
         "SHOW FIELD KEYS FROM \"system.adapter.admin.0.memRss\"",
     ));
-    assert_eq!(listed.len(), 4);
+    assert_eq!(field_keys.len(), 4);
 }

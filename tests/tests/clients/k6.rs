@@ -3,11 +3,11 @@
 use process_tests::Sandbox;
 use serde_json::json;
 
-use crate::replay::{FORM, assert_done, assert_written, send};
+use crate::replay::{FORM, assert_empty_result, assert_written, send};
 
 /// It chooses the API by the version in `/health`, where the prefix `1.` selects ours.
 #[test]
-fn it_finds_version_1_creates_its_database_and_writes() {
+fn output_detects_v1_creates_database_and_writes() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -23,7 +23,7 @@ fn it_finds_version_1_creates_its_database_and_writes() {
             .as_str()
             .is_some_and(|version| version.starts_with("1."))
     );
-    assert_done(&send(
+    assert_empty_result(&send(
         client,
         "POST",
         "/query",

@@ -27,7 +27,7 @@ mod vmctl;
 
 /// The path of a script next to these tests.
 fn script(name: &str) -> String {
-    process_tests::beside(&format!("tests/clients/programs/{name}"))
+    process_tests::tests_path(&format!("tests/clients/programs/{name}"))
         .to_string_lossy()
         .into_owned()
 }

@@ -7,7 +7,7 @@ use process_tests::{Sandbox, tools};
 use crate::script;
 
 #[test]
-fn the_library_works() {
+fn library_smoke_test_passes() {
     let home = match tools::npm(&["influx@5.12.0"]) {
         Ok(home) => home,
         Err(reason) => return tools::cannot_run("the Node.js library", &reason),

@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::replay::{assert_written, rows, send};
 
 #[test]
-fn its_nodes_write_and_ask_in_both_modes() {
+fn nodes_write_and_query_in_v1_and_v2_modes() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -15,7 +15,7 @@ fn its_nodes_write_and_ask_in_both_modes() {
     let target = "/write?db=home&precision=n&rp=&u=&p=";
     assert_written(&send(client, "POST", target, &[], "room,x=y temp=21"));
     let target = "/api/v2/write?org=&bucket=home&precision=ms";
-    let head = [
+    let headers = [
         ("Authorization", "Token "),
         ("Content-Type", "text/plain; charset=utf-8"),
     ];
@@ -23,10 +23,10 @@ fn its_nodes_write_and_ask_in_both_modes() {
         client,
         "POST",
         target,
-        &head,
+        &headers,
         "room,x=y temp=22 1700000000000",
     ));
-    let ask = "/query?db=home&epoch=&q=select%20temp%20from%20room%20order%20by%20time%20limit%201&rp=&params=%7B%7D";
-    let answer = send(client, "GET", ask, &[("Accept", "application/json")], ());
-    assert_eq!(rows(&answer), [json!(["2023-11-14T22:13:20Z", 22])]);
+    let query = "/query?db=home&epoch=&q=select%20temp%20from%20room%20order%20by%20time%20limit%201&rp=&params=%7B%7D";
+    let response = send(client, "GET", query, &[("Accept", "application/json")], ());
+    assert_eq!(rows(&response), [json!(["2023-11-14T22:13:20Z", 22])]);
 }

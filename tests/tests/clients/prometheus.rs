@@ -8,10 +8,10 @@ use process_tests::client::encode;
 use process_tests::{Client, Sandbox, tools, wait};
 use serde_json::json;
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
-fn it_writes_its_samples_and_reads_them_back() {
+fn remote_write_and_read_round_trip() {
     let program = match tools::program("prometheus", "prometheus") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("Prometheus", &reason),
@@ -23,8 +23,8 @@ fn it_writes_its_samples_and_reads_them_back() {
         .elapsed()
         .unwrap()
         .as_nanos();
-    let only_here = format!("older,job=elsewhere,__name__=older value=42 {now}");
-    node.client().write("prom", &only_here);
+    let remote_only_line = format!("older,job=elsewhere,__name__=older value=42 {now}");
+    node.client().write("prom", &remote_only_line);
     let address = tools::free_address();
     let config = sandbox.path().join("prometheus.yml");
     let text = format!(
@@ -45,7 +45,7 @@ fn it_writes_its_samples_and_reads_them_back() {
             .arg(format!("--web.listen-address={address}")),
         &sandbox.path().join("prometheus.log"),
     );
-    let rows = wait::until("samples of Prometheus", LIMIT, || {
+    let rows = wait::until("samples of Prometheus", TIMEOUT, || {
         let rows = node
             .client()
             .try_query("prom", "SELECT value, job, instance FROM up LIMIT 1");
@@ -59,10 +59,10 @@ fn it_writes_its_samples_and_reads_them_back() {
     // These points exist only in this server, so Prometheus must use remote read.
     let prometheus = Client::new(&format!("http://{address}"));
     let target = format!("/api/v1/query?query={}", encode("older{job=~\"else.*\"}"));
-    let value = wait::until("an answer of Prometheus", LIMIT, || {
+    let value = wait::until("an answer of Prometheus", TIMEOUT, || {
         let reply = prometheus.send("GET", &target, &[], ()).ok()?;
-        let found = reply.json()["data"]["result"][0]["value"][1].clone();
-        found.is_string().then_some(found)
+        let sample = reply.json()["data"]["result"][0]["value"][1].clone();
+        sample.is_string().then_some(sample)
     });
     assert_eq!(value, json!("42"));
 }

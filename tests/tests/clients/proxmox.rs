@@ -13,7 +13,7 @@ const LINES: &str = "system,object=nodes,host=pve cpu=0.25,maxcpu=4 170000000000
                      system,object=qemu,vmid=100,nodename=pve,host=my\\ vm,status=running cpu=0.5,name=\"my vm\" 1700000000000000000\n";
 
 #[test]
-fn the_metric_server_by_http() {
+fn metric_server_writes_over_http() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -35,7 +35,7 @@ fn the_metric_server_by_http() {
 }
 
 #[test]
-fn the_metric_server_by_udp() {
+fn metric_server_writes_over_udp() {
     let sandbox = Sandbox::new()
         .with("udp", "enabled", "true")
         .with("udp", "bind_address", "\"127.0.0.1:0\"")

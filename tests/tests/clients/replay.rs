@@ -61,7 +61,7 @@ pub fn results(reply: &Reply) -> Vec<Value> {
 }
 
 /// Checks the response to a statement without rows.
-pub fn assert_done(reply: &Reply) {
+pub fn assert_empty_result(reply: &Reply) {
     assert_eq!(results(reply), [json!({ "statement_id": 0 })]);
 }
 

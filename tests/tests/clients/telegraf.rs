@@ -8,10 +8,10 @@ use process_tests::{Client, Reply, Sandbox};
 use serde_json::{Value, json};
 use ureq::SendBody;
 
-use crate::replay::{FORM, assert_done, assert_error, assert_written, send};
+use crate::replay::{FORM, assert_empty_result, assert_error, assert_written, send};
 
 /// A body as the output plugin sends it: gzip, with unknown length.
-fn packed(text: &str) -> SendBody<'static> {
+fn gzip_body(text: &str) -> SendBody<'static> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
     encoder.write_all(text.as_bytes()).expect("memory");
     SendBody::from_owned_reader(Cursor::new(encoder.finish().expect("memory")))
@@ -24,17 +24,17 @@ fn write(client: &Client, target: &str, lines: &str) -> Reply {
         ("Content-Encoding", "gzip"),
         ("Authorization", "Basic dGVsZWdyYWY6bWV0cmljcw=="),
     ];
-    send(client, "POST", target, &headers, packed(lines))
+    send(client, "POST", target, &headers, gzip_body(lines))
 }
 
 #[test]
-fn the_output_creates_its_database_and_writes() {
+fn output_creates_database_and_writes() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     let create = "q=CREATE+DATABASE+%22telegraf%22";
     for _ in 0..2 {
-        assert_done(&send(client, "POST", "/query", &[FORM], create));
+        assert_empty_result(&send(client, "POST", "/query", &[FORM], create));
     }
     let lines = "cpu,cpu=cpu0,host=a\\ b usage_idle=98.5,usage_user=1 1700000000000000000\n\
                  mem,host=a\\ b free=123i,total=456i 1700000000000000000\n";
@@ -59,7 +59,7 @@ fn the_output_creates_its_database_and_writes() {
 /// By the error message, the plugin decides whether to create the database, to drop the batch, or to repeat it for
 /// ever.
 #[test]
-fn every_error_is_json_that_the_output_understands() {
+fn errors_match_output_plugin_expectations() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -93,13 +93,13 @@ fn every_error_is_json_that_the_output_understands() {
         "partial write: points beyond retention policy dropped=1",
     );
     // Not gzip, despite the header.
-    let head = [("Content-Encoding", "gzip")];
-    let torn = send(client, "POST", "/write?db=telegraf", &head, "m v=1 1\n");
-    assert_error(&torn, 400, "unexpected EOF");
+    let headers = [("Content-Encoding", "gzip")];
+    let not_gzip = send(client, "POST", "/write?db=telegraf", &headers, "m v=1 1\n");
+    assert_error(&not_gzip, 400, "unexpected EOF");
 }
 
 #[test]
-fn the_output_for_version_2_writes() {
+fn v2_output_writes() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -113,17 +113,17 @@ fn the_output_for_version_2_writes() {
     for (number, bucket) in ["telegraf", "telegraf%2Fyear"].iter().enumerate() {
         let target = format!("/api/v2/write?bucket={bucket}&org=influxdata");
         let lines = format!("cpu,host=a v={number} 17{number}0000000000000000\n");
-        assert_written(&send(client, "POST", &target, &headers, packed(&lines)));
+        assert_written(&send(client, "POST", &target, &headers, gzip_body(&lines)));
     }
     assert_eq!(client.rows("telegraf", "SELECT v FROM year.cpu").len(), 2);
     let target = "/api/v2/write?bucket=nowhere&org=influxdata";
-    let missing = send(client, "POST", target, &headers, packed("m v=1\n"));
+    let missing = send(client, "POST", target, &headers, gzip_body("m v=1\n"));
     assert_error(&missing, 404, "database not found: \"nowhere\"");
 }
 
 /// The input plugin expects an object of objects. All but five names must belong to a point.
 #[test]
-fn the_input_reads_the_counters() {
+fn input_plugin_can_parse_debug_vars() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -155,7 +155,10 @@ fn the_input_reads_the_counters() {
         names.push(name.to_string());
     }
     for name in ["httpd", "write", "database", "queryExecutor"] {
-        assert!(names.iter().any(|found| found == name), "{name}: {names:?}");
+        assert!(
+            names.iter().any(|actual| actual == name),
+            "{name}: {names:?}"
+        );
     }
     assert!(
         vars["memstats"]["Sys"]

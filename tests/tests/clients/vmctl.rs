@@ -8,7 +8,7 @@ use process_tests::{Client, Sandbox, tools, wait};
 use serde_json::json;
 
 #[test]
-fn it_takes_everything_along() {
+fn vmctl_migrates_all_points() {
     let programs = tools::program("victoria-metrics", "victoria-metrics")
         .and_then(|server| Ok((server, tools::program("vmctl", "victoria-metrics")?)));
     let (server, vmctl) = match programs {

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 const DROP: &str = "ALTER MEASUREMENT m DROP FIELD f";
 
 /// Executes a statement without results.
-fn done(client: &Client, statement: &str) {
-    let answer = client.query("d", statement);
+fn execute(client: &Client, statement: &str) {
+    let response = client.query("d", statement);
     let expected = json!({"results": [{"statement_id": 0}]});
-    assert_eq!(answer, expected, "{statement}");
+    assert_eq!(response, expected, "{statement}");
 }
 
 fn check(executor: &str) {
@@ -29,16 +29,16 @@ fn check(executor: &str) {
         let is_written = text.contains("\nhyperbytedb_parquet_files 1\n");
         (is_written && text.contains("\nhyperbytedb_memtable_bytes 0\n")).then_some(())
     });
-    done(client, DROP);
+    execute(client, DROP);
     for restart in [false, true] {
         if restart {
             node.stop();
             node = sandbox.start();
         }
         let rows = |statement: &str| node.client().rows("d", statement);
-        let only = [[json!(1), json!(1)]];
-        assert_eq!(rows("SELECT * FROM m GROUP BY h"), only);
-        assert_eq!(rows("SELECT g FROM m"), only);
+        let expected = [[json!(1), json!(1)]];
+        assert_eq!(rows("SELECT * FROM m GROUP BY h"), expected);
+        assert_eq!(rows("SELECT g FROM m"), expected);
         assert!(rows("SELECT f FROM m").is_empty());
         assert!(rows("SELECT count(f), max(f), last(f) FROM m").is_empty());
         assert!(rows("SELECT g FROM m WHERE f > 0").is_empty());
@@ -56,17 +56,17 @@ fn check(executor: &str) {
 }
 
 #[test]
-fn a_dropped_field_is_gone_and_its_type_is_free() {
+fn dropped_field_is_hidden_and_type_is_released() {
     check("direct");
 }
 
 #[test]
-fn clickhouse_does_not_see_a_dropped_field_either() {
+fn dropped_field_is_hidden_from_clickhouse() {
     check("clickhouse");
 }
 
 #[test]
-fn a_wrong_name_is_refused_and_nothing_is_dropped() {
+fn drop_field_rejects_unknown_names() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -84,55 +84,55 @@ fn a_wrong_name_is_refused_and_nothing_is_dropped() {
             "database not found",
         ),
     ] {
-        let error = client.refusal("d", statement);
+        let error = client.query_error("d", statement);
         assert!(error.contains(reason), "{statement}: {error}");
     }
     assert_eq!(client.rows("d", "SELECT f, g FROM m").len(), 1);
-    done(client, "ALTER MEASUREMENT m DROP FIELD f, g ON d");
+    execute(client, "ALTER MEASUREMENT m DROP FIELD f, g ON d");
     assert!(client.rows("d", "SHOW MEASUREMENTS").is_empty());
 }
 
 /// A disconnected node neither keeps the field nor restores it through the writes that it received meanwhile.
 #[test]
-fn a_node_that_is_away_does_not_bring_a_dropped_field_back() {
+fn disconnected_node_does_not_resurrect_dropped_field() {
     let mut cluster = Cluster::new(3);
     cluster.set("flush", "interval_secs", "1");
     cluster.set("cluster", "anti_entropy_interval_secs", "1");
-    let mut cluster = cluster.started();
+    let mut cluster = cluster.start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m,n=0 f=1,g=1 1");
     let has_rows = |count: u64| {
-        move |answer: &Value| {
-            answer["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
+        move |response: &Value| {
+            response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
         }
     };
-    cluster.wait_alike("d", "SELECT count(f) FROM m", has_rows(1));
+    cluster.wait_converged("d", "SELECT count(f) FROM m", has_rows(1));
     cluster.nodes[2].kill_replicator();
     // Older than the drop, but the others get it later.
     cluster
         .client(2)
         .write("d", "m,n=2 f=2,g=2 2\nm,n=only f=3 3");
-    cluster.change(0, "d", DROP);
+    cluster.change_schema(0, "d", DROP);
     cluster.client(1).write("d", "m,n=1 f=\"text\",g=3 4");
     cluster.nodes[2].start_replicator();
-    cluster.wait_alike("d", "SELECT count(g) FROM m", has_rows(3));
-    cluster.wait_alike("d", "SELECT f FROM m", |answer| {
-        answer["results"][0]["series"][0]["values"] == json!([[4, "text"]])
+    cluster.wait_converged("d", "SELECT count(g) FROM m", has_rows(3));
+    cluster.wait_converged("d", "SELECT f FROM m", |response| {
+        response["results"][0]["series"][0]["values"] == json!([[4, "text"]])
     });
-    cluster.wait_alike("d", "SHOW FIELD KEYS", |answer| {
-        let fields = &answer["results"][0]["series"][0]["values"];
+    cluster.wait_converged("d", "SHOW FIELD KEYS", |response| {
+        let fields = &response["results"][0]["series"][0]["values"];
         *fields == json!([["f", "string"], ["g", "float"]])
     });
-    cluster.wait_alike("d", "SHOW SERIES", |answer| {
-        !answer.to_string().contains("only")
+    cluster.wait_converged("d", "SHOW SERIES", |response| {
+        !response.to_string().contains("only")
     });
-    for at in 0..3 {
-        cluster.wait_equal(at);
+    for index in 0..3 {
+        cluster.wait_in_sync(index);
     }
 }
 
 #[test]
-fn casts_and_parentheses_in_a_delete_take_effect() {
+fn delete_honors_casts_and_parentheses() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -142,8 +142,8 @@ fn casts_and_parentheses_in_a_delete_take_effect() {
         "m,site=a,v=x v=1 1\nm,site=a,v=y v=2 2\nm,site=b,v=y v=3 3",
     );
     for condition in ["site::field = 'a'", "site::string = 'a'"] {
-        let refusal = client.refusal("d", &format!("DELETE FROM m WHERE {condition}"));
-        assert!(refusal.contains("fields not supported"), "{refusal}");
+        let error = client.query_error("d", &format!("DELETE FROM m WHERE {condition}"));
+        assert!(error.contains("fields not supported"), "{error}");
     }
     let _deleted = client.query(
         "d",

@@ -5,23 +5,23 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use process_tests::clock::Clock;
-use process_tests::cluster::{DISK, wipe};
-use process_tests::fault_proxy::{FaultProxy, Way};
+use process_tests::clock::FakeClock;
+use process_tests::cluster::{STATE_DIRS, wipe};
+use process_tests::fault_proxy::{FaultProxy, LinkFaults};
 use process_tests::https::SelfSigned;
 use process_tests::network::Network;
-use process_tests::random::{Random, seed};
+use process_tests::random::{SplitMixRng, seed};
 use process_tests::{Client, Cluster, Writers, setting};
 
 const NODES: usize = 3;
 /// Series that exist from the start, some of which are deleted.
-const OLD: usize = 200;
+const INITIAL_SERIES: usize = 200;
 /// The longest time between two renewals of the nodes' shared certificate.
-const RENEWAL: Duration = Duration::from_secs(20);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The duration of the faults: `FAULTS_SECONDS`, or a short default.
-fn lasting() -> Duration {
-    Duration::from_secs(setting::number("FAULTS_SECONDS", 15))
+fn fault_duration() -> Duration {
+    Duration::from_secs(setting::env_number("FAULTS_SECONDS", 15))
 }
 
 /// All connections between nodes, with a proxy for each direction.
@@ -33,7 +33,7 @@ impl Links {
         for (to, node) in cluster.nodes.iter().enumerate() {
             for target in [&node.address, &node.replicator_address] {
                 for from in (0..NODES).filter(|from| *from != to) {
-                    let proxy = FaultProxy::start(&network.own_address(), target);
+                    let proxy = FaultProxy::start(&network.gateway_address(), target);
                     network.redirect(from, target, proxy.address());
                     links.push((from, to, proxy));
                 }
@@ -43,17 +43,17 @@ impl Links {
     }
 
     fn between(&self, from: usize, to: usize) -> impl Iterator<Item = &FaultProxy> {
-        let wanted = move |link: &&(usize, usize, FaultProxy)| (link.0, link.1) == (from, to);
-        self.0.iter().filter(wanted).map(|(.., proxy)| proxy)
+        let is_match = move |link: &&(usize, usize, FaultProxy)| (link.0, link.1) == (from, to);
+        self.0.iter().filter(is_match).map(|(.., proxy)| proxy)
     }
 
     /// Drops the data from one node to another, regardless of the node that opened the connection.
-    fn cut(&self, from: usize, to: usize) {
+    fn block(&self, from: usize, to: usize) {
         for proxy in self.between(from, to) {
-            proxy.set(Way::CUT, Way::default());
+            proxy.set(LinkFaults::BLOCKED, LinkFaults::default());
         }
         for proxy in self.between(to, from) {
-            proxy.set(Way::default(), Way::CUT);
+            proxy.set(LinkFaults::default(), LinkFaults::BLOCKED);
         }
     }
 
@@ -66,25 +66,30 @@ impl Links {
 
 /// Causes a random fault and returns its description. A killed or paused process continues right away; other faults
 /// last.
-fn fault(random: &mut Random, cluster: &mut Cluster, links: &Links, clocks: &[Clock]) -> String {
-    let (at, other) = (random.below(NODES), random.below(NODES - 1));
-    let other = (at + 1 + other) % NODES;
-    let node = &mut cluster.nodes[at];
+fn inject_fault(
+    random: &mut SplitMixRng,
+    cluster: &mut Cluster,
+    links: &Links,
+    clocks: &[FakeClock],
+) -> String {
+    let (index, other) = (random.below(NODES), random.below(NODES - 1));
+    let other = (index + 1 + other) % NODES;
+    let node = &mut cluster.nodes[index];
     match random.below(11) {
         0 => {
             node.kill_database();
             node.start_database();
-            format!("the database of {at} is killed")
+            format!("the database of {index} is killed")
         }
         1 => {
             node.kill_replicator();
             node.start_replicator();
-            format!("the replicator of {at} is killed")
+            format!("the replicator of {index} is killed")
         }
         2 => {
             node.kill();
             node.start();
-            format!("both of {at} are killed")
+            format!("both of {index} are killed")
         }
         3 => {
             // This can exceed the election timeout of the others.
@@ -98,39 +103,39 @@ fn fault(random: &mut Random, cluster: &mut Cluster, links: &Links, clocks: &[Cl
                     std::thread::sleep(Duration::from_millis(random.between(1_000, 4_000)));
                 }
             }
-            format!("a process of {at} was paused")
+            format!("a process of {index} was paused")
         }
         4 => {
-            links.cut(at, other);
-            format!("{other} receives nothing from {at}")
+            links.block(index, other);
+            format!("{other} receives nothing from {index}")
         }
         5 => {
-            for other in (0..NODES).filter(|other| *other != at) {
-                links.cut(at, other);
-                links.cut(other, at);
+            for other in (0..NODES).filter(|other| *other != index) {
+                links.block(index, other);
+                links.block(other, index);
             }
-            format!("{at} is isolated")
+            format!("{index} is isolated")
         }
         6 => {
-            for proxy in links.between(at, other) {
-                proxy.set(Way::throttled(20_000), Way::throttled(20_000));
+            for proxy in links.between(index, other) {
+                proxy.set(LinkFaults::throttled(20_000), LinkFaults::throttled(20_000));
             }
-            format!("{at} reaches {other} slowly")
+            format!("{index} reaches {other} slowly")
         }
         7 => {
-            let way = Way {
+            let latency = LinkFaults {
                 delay: Duration::from_millis(150),
-                ..Way::default()
+                ..LinkFaults::default()
             };
             for (.., proxy) in &links.0 {
-                proxy.set(way, way);
+                proxy.set(latency, latency);
             }
             "all links have intercontinental latency".to_string()
         }
         8 => {
             let seconds = [-3_600, -5, 0, 5, 3_600][random.below(5)];
-            clocks[at].set(seconds);
-            format!("the clock of {at} is {seconds} s ahead")
+            clocks[index].set(seconds);
+            format!("the clock of {index} is {seconds} s ahead")
         }
         9 => {
             for (.., proxy) in &links.0 {
@@ -147,18 +152,18 @@ fn fault(random: &mut Random, cluster: &mut Cluster, links: &Links, clocks: &[Cl
 
 /// Changes the schema and deletes series through random nodes until it is told to stop. Returns the series whose
 /// deletion was acknowledged, and those that may be deleted.
-fn change_schema(urls: &[String], seed: u64, stops: &AtomicBool) -> [BTreeSet<usize>; 2] {
-    let mut random = Random::new(seed);
+fn change_schema(urls: &[String], seed: u64, stopping: &AtomicBool) -> [BTreeSet<usize>; 2] {
+    let mut random = SplitMixRng::new(seed);
     let clients: Vec<Client> = urls.iter().map(|url| Client::new(url)).collect();
-    let (mut deleted, mut asked) = (BTreeSet::new(), BTreeSet::new());
-    while !stops.load(Ordering::SeqCst) {
-        let (series, name) = (random.below(OLD), random.below(4));
+    let (mut deleted, mut attempted) = (BTreeSet::new(), BTreeSet::new());
+    while !stopping.load(Ordering::SeqCst) {
+        let (series, name) = (random.below(INITIAL_SERIES), random.below(4));
         let statement = match random.below(5) {
             0 => format!("CREATE DATABASE x{name}"),
             1 => format!("DROP DATABASE x{name}"),
             2 => format!("CREATE RETENTION POLICY p ON x{name} DURATION 7d REPLICATION 1"),
             _ => {
-                asked.insert(series);
+                attempted.insert(series);
                 format!("DELETE FROM old WHERE s = '{series}'")
             }
         };
@@ -169,71 +174,77 @@ fn change_schema(urls: &[String], seed: u64, stops: &AtomicBool) -> [BTreeSet<us
             deleted.insert(series);
         }
     }
-    [deleted, asked]
+    [deleted, attempted]
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_and_nothing_deleted_returns() {
+fn random_faults_lose_no_write_and_undo_no_delete() {
     let Some(network) = Network::new("faults", NODES) else {
         return;
     };
     let seed = seed();
-    let mut random = Random::new(seed);
+    let mut random = SplitMixRng::new(seed);
     let mut cluster = Cluster::on_hosts(&network);
     cluster.set("flush", "interval_secs", "1");
     cluster.set("cluster", "anti_entropy_interval_secs", "2");
-    let place = tempfile::tempdir().unwrap();
-    let certificate = SelfSigned::new(place.path());
-    cluster.secure(&certificate);
+    let directory = tempfile::tempdir().unwrap();
+    let certificate = SelfSigned::new(directory.path());
+    cluster.enable_tls(&certificate);
     let nodes = cluster.nodes.iter_mut();
-    let clocks: Vec<Clock> = nodes.map(|node| Clock::of(&mut node.sandbox)).collect();
+    let clocks: Vec<FakeClock> = nodes
+        .map(|node| FakeClock::install(&mut node.sandbox))
+        .collect();
     let links = Links::new(&network, &cluster);
-    let mut cluster = cluster.started();
+    let mut cluster = cluster.start_all();
     cluster.create_database("d");
-    let old: Vec<String> = (0..OLD)
+    let old: Vec<String> = (0..INITIAL_SERIES)
         .map(|series| format!("old,s={series} v={series} 1"))
         .collect();
     cluster.client(0).write("d", &old.join("\n"));
-    let has_all = |answer: &serde_json::Value| answer.to_string().contains(&format!("[0,{OLD}]"));
-    cluster.wait_alike("d", "SELECT count(v) FROM old", has_all);
+    let has_all = |response: &serde_json::Value| {
+        response
+            .to_string()
+            .contains(&format!("[0,{INITIAL_SERIES}]"))
+    };
+    cluster.wait_converged("d", "SELECT count(v) FROM old", has_all);
 
     // Data that exists only on a lost disk is lost. Therefore, the node that loses its disk receives no writes.
-    let lost = random.below(NODES);
+    let wiped = random.below(NODES);
     let mut urls = cluster.urls();
-    let all = urls.clone();
-    urls.remove(lost);
+    let all_urls = urls.clone();
+    urls.remove(wiped);
     let writers = Writers::start(4, &urls, "d", |writer, number| {
         format!("m,w={writer} v={number} {number}\nsame f{writer}={number} 1")
     });
-    let stops = AtomicBool::new(false);
-    let until = Instant::now() + lasting();
-    let [deleted, asked] = std::thread::scope(|scope| {
-        let changing = scope.spawn(|| change_schema(&all, seed, &stops));
-        let lost_at = Instant::now() + lasting() / 2;
-        let mut has_lost = false;
-        let renewal = RENEWAL.min(lasting() / 3);
-        let mut renewed = Instant::now();
-        while Instant::now() < until {
-            if !has_lost && Instant::now() > lost_at {
-                eprintln!("{lost} loses its disks");
-                let node = &mut cluster.nodes[lost];
+    let stopping = AtomicBool::new(false);
+    let deadline = Instant::now() + fault_duration();
+    let [deleted, attempted] = std::thread::scope(|scope| {
+        let schema_thread = scope.spawn(|| change_schema(&all_urls, seed, &stopping));
+        let wipe_time = Instant::now() + fault_duration() / 2;
+        let mut is_wiped = false;
+        let renewal = RENEWAL_INTERVAL.min(fault_duration() / 3);
+        let mut last_renewal = Instant::now();
+        while Instant::now() < deadline {
+            if !is_wiped && Instant::now() > wipe_time {
+                eprintln!("{wiped} loses its disks");
+                let node = &mut cluster.nodes[wiped];
                 node.kill();
-                wipe(node.sandbox.path(), &DISK);
+                wipe(node.sandbox.path(), &STATE_DIRS);
                 node.start();
-                has_lost = true;
+                is_wiped = true;
             }
-            if renewed.elapsed() > renewal {
+            if last_renewal.elapsed() > renewal {
                 certificate.renew();
-                renewed = Instant::now();
+                last_renewal = Instant::now();
                 eprintln!("all have a new certificate");
             }
-            let what = fault(&mut random, &mut cluster, &links, &clocks);
-            eprintln!("{what}");
+            let description = inject_fault(&mut random, &mut cluster, &links, &clocks);
+            eprintln!("{description}");
             std::thread::sleep(Duration::from_millis(random.between(0, 1_500)));
         }
         links.heal();
-        stops.store(true, Ordering::SeqCst);
-        changing.join().unwrap()
+        stopping.store(true, Ordering::SeqCst);
+        schema_thread.join().unwrap()
     });
     let written = writers.stop();
     eprintln!(
@@ -244,7 +255,7 @@ fn nothing_acknowledged_is_lost_and_nothing_deleted_returns() {
     assert!(written.acknowledged.len() > 20, "{written:?}");
 
     cluster.wait_for_leader();
-    cluster.wait_equal(lost);
+    cluster.wait_in_sync(wiped);
     for query in [
         "SELECT * FROM m",
         "SELECT * FROM same",
@@ -252,19 +263,25 @@ fn nothing_acknowledged_is_lost_and_nothing_deleted_returns() {
         "SHOW SERIES",
         "SHOW DATABASES",
     ] {
-        cluster.wait_alike("d", query, |_| true);
+        cluster.wait_converged("d", query, |_| true);
     }
-    cluster.assert_holds("d", "SELECT v FROM m", &written.acknowledged);
-    let rows = cluster.client(lost).rows("d", "SELECT v FROM old");
-    let left: BTreeSet<usize> = rows
+    cluster.assert_contains("d", "SELECT v FROM m", &written.acknowledged);
+    let rows = cluster.client(wiped).rows("d", "SELECT v FROM old");
+    let remaining: BTreeSet<usize> = rows
         .iter()
         .filter_map(|row| Some(row[1].as_u64()? as usize))
         .collect();
     assert!(
-        left.is_disjoint(&deleted),
+        remaining.is_disjoint(&deleted),
         "deleted and back: {:?}",
-        left.intersection(&deleted)
+        remaining.intersection(&deleted)
     );
-    let kept: BTreeSet<usize> = (0..OLD).filter(|series| !asked.contains(series)).collect();
-    assert!(kept.is_subset(&left), "lost: {:?}", kept.difference(&left));
+    let untouched: BTreeSet<usize> = (0..INITIAL_SERIES)
+        .filter(|series| !attempted.contains(series))
+        .collect();
+    assert!(
+        untouched.is_subset(&remaining),
+        "lost: {:?}",
+        untouched.difference(&remaining)
+    );
 }

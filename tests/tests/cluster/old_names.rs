@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use process_tests::random::Random;
+use process_tests::random::SplitMixRng;
 use process_tests::{Client, Cluster, Node, Sandbox, wait};
 use serde_json::{Value, json};
 
@@ -54,7 +54,7 @@ fn import(sandbox: &Sandbox, node: &Node, content: &str, options: &[&str]) -> (i
 }
 
 #[test]
-fn import_into_an_old_database_name_is_refused_until_the_name_is_freed() {
+fn import_into_old_database_name_is_rejected_until_released() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);
     let client = node.client();
@@ -84,7 +84,7 @@ fn import_into_an_old_database_name_is_refused_until_the_name_is_freed() {
 }
 
 #[test]
-fn import_refuses_only_the_lines_with_an_old_measurement_name() {
+fn import_rejects_only_lines_with_old_measurement_name() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);
     node.client().run("ALTER MEASUREMENT m ON d RENAME TO keep");
@@ -100,7 +100,7 @@ fn import_refuses_only_the_lines_with_an_old_measurement_name() {
 }
 
 #[test]
-fn import_with_db_sends_an_export_there_and_never_merges_databases() {
+fn import_with_db_redirects_export_but_never_merges() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);
     let client = node.client();
@@ -112,8 +112,8 @@ fn import_with_db_sends_an_export_there_and_never_merges_databases() {
         values(client, "copy", "SELECT v FROM m, year.other"),
         json!([1, 2])
     );
-    let two = format!("{EXPORT}# CONTEXT-DATABASE:e\nm v=7 5\n");
-    let (status, messages) = import(&sandbox, &node, &two, &["--db", "copy"]);
+    let two_databases = format!("{EXPORT}# CONTEXT-DATABASE:e\nm v=7 5\n");
+    let (status, messages) = import(&sandbox, &node, &two_databases, &["--db", "copy"]);
     assert!(
         status == 1 && messages.contains("merge"),
         "{status}: {messages}"
@@ -124,7 +124,7 @@ fn import_with_db_sends_an_export_there_and_never_merges_databases() {
 }
 
 #[test]
-fn continuous_query_does_not_overwrite_a_renamed_target() {
+fn continuous_query_does_not_overwrite_renamed_target() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -144,12 +144,12 @@ fn continuous_query_does_not_overwrite_a_renamed_target() {
 }
 
 #[test]
-fn last_line_wins_whichever_name_it_uses() {
+fn last_line_wins_across_old_and_new_names() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);
     let client = node.client();
     client.run("ALTER MEASUREMENT m ON d RENAME TO n; ALTER MEASUREMENT n ON d RENAME TO o");
-    let mut random = Random::new(43);
+    let mut random = SplitMixRng::new(43);
     let mut expected = BTreeMap::from([(("", 5), 9)]);
     for round in 0..10 {
         let mut lines = String::new();
@@ -166,7 +166,7 @@ fn last_line_wins_whichever_name_it_uses() {
 }
 
 #[test]
-fn old_name_follows_its_target_to_the_measurement_that_replaces_it() {
+fn old_name_forwards_to_replacement_of_its_target() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);
     node.client().write("d", "x v=1 1");
@@ -189,7 +189,7 @@ fn old_name_follows_its_target_to_the_measurement_that_replaces_it() {
 }
 
 #[test]
-fn statements_that_would_remove_nothing_or_block_writes_are_refused() {
+fn no_op_deletes_and_write_blocking_alters_are_rejected() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);
     let client = node.client();
@@ -207,12 +207,12 @@ fn statements_that_would_remove_nothing_or_block_writes_are_refused() {
             "write.unsigned_integers",
         ),
     ] {
-        let error = client.refusal("e", statement);
+        let error = client.query_error("e", statement);
         assert!(error.contains(reason), "{error}");
     }
-    let all = r#"{"start":"1970-01-01T00:00:00Z","stop":"2000-01-01T00:00:00Z","predicate":"_measurement=\"m\""}"#;
+    let delete_body = r#"{"start":"1970-01-01T00:00:00Z","stop":"2000-01-01T00:00:00Z","predicate":"_measurement=\"m\""}"#;
     let deleted = client
-        .send("POST", "/api/v2/delete?bucket=e", &[], all)
+        .send("POST", "/api/v2/delete?bucket=e", &[], delete_body)
         .unwrap();
     assert!(deleted.text().contains("was renamed"), "{}", deleted.text());
     client.run("ALTER MEASUREMENT n ON e RENAME TO \"a b,c\"");
@@ -221,7 +221,7 @@ fn statements_that_would_remove_nothing_or_block_writes_are_refused() {
 }
 
 #[test]
-fn overwritten_value_of_another_type_stays_hidden_after_the_catalog_is_lost() {
+fn overwritten_value_of_old_type_stays_hidden_after_recovery() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);
     node.client().write("d", "m v=8 6\nm v=7 7");
@@ -255,20 +255,20 @@ fn overwritten_value_of_another_type_stays_hidden_after_the_catalog_is_lost() {
 }
 
 #[test]
-fn restarted_node_learns_of_a_rename_before_it_accepts_writes() {
+fn restarted_node_applies_rename_before_accepting_writes() {
     let mut cluster = Cluster::new(3);
     // An election must end well within the time that a restarted node waits for the schema.
     cluster.set("cluster", "raft_heartbeat_interval_ms", "100");
     cluster.set("cluster", "raft_election_timeout_ms", "500");
-    let mut cluster = cluster.started();
+    let mut cluster = cluster.start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=1 1");
-    cluster.wait_alike("d", "SELECT v FROM m", |result| {
+    cluster.wait_converged("d", "SELECT v FROM m", |result| {
         result.to_string().contains("values")
     });
     cluster.nodes[2].kill();
     // Until there is a leader again, a change may be made although its answer is an error.
-    cluster.change(0, "", "CREATE DATABASE d");
+    cluster.change_schema(0, "", "CREATE DATABASE d");
     cluster
         .client(0)
         .run("ALTER MEASUREMENT m ON d RENAME TO n");
@@ -278,7 +278,7 @@ fn restarted_node_learns_of_a_rename_before_it_accepts_writes() {
     cluster.nodes[2].start();
     cluster.client(2).write("d", "n v=2 2");
     // A point in the wrong measurement shows only once the node has applied the rename.
-    cluster.change(2, "", "CREATE DATABASE later");
+    cluster.change_schema(2, "", "CREATE DATABASE later");
     assert_eq!(
         values(cluster.client(2), "d", "SELECT v FROM n WHERE time = 2"),
         json!([2])

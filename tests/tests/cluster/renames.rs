@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 const RENAMES: &str = "ALTER MEASUREMENT m ON d RENAME TO n; ALTER DATABASE d RENAME TO e";
 
 /// A node with a point in a file and one in the WAL, both from before [`RENAMES`].
-fn renamed(sandbox: &Sandbox) -> Node {
+fn start_with_renames(sandbox: &Sandbox) -> Node {
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     node.client().write("d", "m,h=a v=1 1\nmore v=1 1");
@@ -23,36 +23,36 @@ fn renamed(sandbox: &Sandbox) -> Node {
 }
 
 /// The last column of a result.
-fn column(client: &Client, database: &str, statement: &str) -> Value {
+fn last_column(client: &Client, database: &str, statement: &str) -> Value {
     let rows = client.rows(database, statement).into_iter();
     rows.filter_map(|mut row| row.pop()).collect()
 }
 
 #[test]
-fn points_follow_their_new_names_and_old_clients_go_on_writing() {
+fn data_follows_rename_and_old_names_accept_writes() {
     let sandbox = Sandbox::new();
-    let node = renamed(&sandbox);
+    let node = start_with_renames(&sandbox);
     // As Telegraf does at its start.
     node.client().run("CREATE DATABASE d");
     node.client().write("d", "m,h=a v=3 3\nn,h=a v=4 4");
     node.kill();
     let node = sandbox.start();
     let client = node.client();
-    let by_v2 = client.send("POST", "/api/v2/write?bucket=d", &[], "m,h=a v=5 5");
-    assert_eq!(by_v2.unwrap().status, 204);
+    let v2_reply = client.send("POST", "/api/v2/write?bucket=d", &[], "m,h=a v=5 5");
+    assert_eq!(v2_reply.unwrap().status, 204);
     assert_eq!(
-        column(client, "e", "SELECT v FROM n"),
+        last_column(client, "e", "SELECT v FROM n"),
         json!([1, 2, 3, 4, 5])
     );
-    assert_eq!(column(client, "e", "SELECT v FROM m"), json!([]));
-    assert_eq!(column(client, "", "SHOW DATABASES"), json!(["e"]));
+    assert_eq!(last_column(client, "e", "SELECT v FROM m"), json!([]));
+    assert_eq!(last_column(client, "", "SHOW DATABASES"), json!(["e"]));
     assert_eq!(
-        column(client, "e", "SHOW SERIES"),
+        last_column(client, "e", "SHOW SERIES"),
         json!(["more", "n,h=a", "n,h=b"])
     );
     assert!(
         client
-            .refusal("d", "SELECT v FROM n")
+            .query_error("d", "SELECT v FROM n")
             .contains("database not found")
     );
     let conflict = client.try_write("d", "m v=true 6").unwrap().json();
@@ -71,27 +71,30 @@ fn points_follow_their_new_names_and_old_clients_go_on_writing() {
     let _freed = client.query("e", "DROP MEASUREMENT m; DROP DATABASE d");
     assert_eq!(client.try_write("d", "m v=6 6").unwrap().status, 404);
     client.write("e", "m v=true 6");
-    assert_eq!(column(client, "e", "SELECT v FROM m"), json!([true]));
-    assert_eq!(column(client, "e", "SELECT count(v) FROM n"), json!([5]));
+    assert_eq!(last_column(client, "e", "SELECT v FROM m"), json!([true]));
+    assert_eq!(
+        last_column(client, "e", "SELECT count(v) FROM n"),
+        json!([5])
+    );
 }
 
 #[test]
-fn forwarding_ends_when_the_setting_says() {
+fn forwarding_expires_after_configured_time() {
     let sandbox = Sandbox::new().with("write", "rename_forwarding_secs", "1");
-    let node = renamed(&sandbox);
+    let node = start_with_renames(&sandbox);
     let client = node.client();
     wait::until("the old name is free", Duration::from_secs(30), || {
         (client.try_write("d", "").unwrap().status == 404).then_some(())
     });
     client.write("e", "m v=9 9");
-    assert_eq!(column(client, "e", "SELECT v FROM m"), json!([9]));
-    assert_eq!(column(client, "e", "SELECT v FROM n"), json!([1, 2]));
+    assert_eq!(last_column(client, "e", "SELECT v FROM m"), json!([9]));
+    assert_eq!(last_column(client, "e", "SELECT v FROM n"), json!([1, 2]));
 }
 
 #[test]
-fn nothing_is_overwritten_or_hidden_by_mistake() {
+fn conflicting_renames_and_writes_are_rejected() {
     let sandbox = Sandbox::new();
-    let node = renamed(&sandbox);
+    let node = start_with_renames(&sandbox);
     let client = node.client();
     client.run("CREATE DATABASE f");
     client.write("f", "m v=9 1");
@@ -113,14 +116,14 @@ fn nothing_is_overwritten_or_hidden_by_mistake() {
         ),
         ("SELECT v * 2 INTO m FROM n GROUP BY *", "was renamed"),
     ] {
-        let error = client.refusal("e", statement);
+        let error = client.query_error("e", statement);
         assert!(error.contains(reason), "{statement}: {error}");
     }
-    assert_eq!(column(client, "e", "SELECT v FROM n"), json!([1, 2]));
+    assert_eq!(last_column(client, "e", "SELECT v FROM n"), json!([1, 2]));
 }
 
 #[test]
-fn privileges_follow_the_database() {
+fn privileges_follow_renamed_database() {
     let sandbox = Sandbox::new().with("auth", "enabled", "true");
     let node = sandbox.start();
     let client = node.client();
@@ -131,8 +134,8 @@ fn privileges_follow_the_database() {
             .unwrap()
     };
     let run = |statements: &str| {
-        let answer = post("root", &format!("/query?q={}", encode(statements)), "").text();
-        assert!(!answer.contains("error"), "{answer}");
+        let response = post("root", &format!("/query?q={}", encode(statements)), "").text();
+        assert!(!response.contains("error"), "{response}");
     };
     let write = |user, database: &str| post(user, &format!("/write?db={database}"), "m v=1");
     run("CREATE DATABASE d; CREATE USER w WITH PASSWORD 'p'; CREATE USER r WITH PASSWORD 'p'");
@@ -141,9 +144,9 @@ fn privileges_follow_the_database() {
         (write("w", "d").status, write("w", "secret").status),
         (204, 204)
     );
-    let refused = write("r", "d");
-    assert_eq!(refused.status, 403);
-    assert!(!refused.text().contains("secret"));
+    let rejection = write("r", "d");
+    assert_eq!(rejection.status, 403);
+    assert!(!rejection.text().contains("secret"));
     run("REVOKE WRITE ON secret FROM w");
     assert_eq!(write("w", "d").status, 403);
     run("GRANT WRITE ON secret TO w; DROP DATABASE d; CREATE DATABASE d");
@@ -151,7 +154,7 @@ fn privileges_follow_the_database() {
 }
 
 #[test]
-fn continuous_queries_follow_in_all_databases() {
+fn continuous_queries_follow_renames_in_all_databases() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -163,14 +166,14 @@ fn continuous_queries_follow_in_all_databases() {
     client.run("BACKFILL CONTINUOUS QUERY q ON e; BACKFILL CONTINUOUS QUERY q ON other");
     for target in ["m", "top"] {
         wait::until("the past is computed", Duration::from_secs(60), || {
-            (column(client, "other", &format!("SELECT * FROM {target}")) == json!([1]))
+            (last_column(client, "other", &format!("SELECT * FROM {target}")) == json!([1]))
                 .then_some(())
         });
     }
 }
 
 #[test]
-fn no_answer_ends_early_without_saying_so() {
+fn rename_never_silently_truncates_response() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -183,20 +186,20 @@ fn no_answer_ends_early_without_saying_so() {
         client.write("d", &lines.join("\n"));
     }
     client.write("d", "m v=\"the end\" 1");
-    let begun = ["/query?db=d&q=SELECT+v+FROM+a,m", "/api/v1/export?db=d"].map(|path| {
+    let streams = ["/query?db=d&q=SELECT+v+FROM+a,m", "/api/v1/export?db=d"].map(|path| {
         let mut stream = TcpStream::connect(node.address()).unwrap();
         write!(stream, "GET {path} HTTP/1.0\r\n\r\n").unwrap();
         stream.read_exact(&mut [0; 1_000]).unwrap();
         stream
     });
     client.run("ALTER MEASUREMENT m ON d RENAME TO n");
-    let [selected, exported] = begun.map(|stream| std::io::read_to_string(stream).unwrap());
+    let [selected, exported] = streams.map(|stream| std::io::read_to_string(stream).unwrap());
     assert!(selected.contains("was renamed") || selected.contains("the end"));
     assert!(exported.contains("the end"));
 }
 
 #[test]
-fn subscribers_miss_no_write_after_a_rename() {
+fn subscribers_miss_no_write_after_rename() {
     let sandboxes = [Sandbox::new(), Sandbox::new()];
     let [node, subscriber] = sandboxes.each_ref().map(Sandbox::start);
     subscriber
@@ -220,21 +223,24 @@ fn subscribers_miss_no_write_after_a_rename() {
 }
 
 #[test]
-fn backups_keep_the_new_names() {
+fn backups_keep_new_names() {
     let sandbox = Sandbox::new();
-    let node = renamed(&sandbox);
+    let node = start_with_renames(&sandbox);
     let _deleted = node.client().query("e", "DELETE FROM n WHERE h = 'a'");
-    let place = sandbox.path().join("backups").display().to_string();
-    let told = |arguments: &[&str]| {
+    let backup_dir = sandbox.path().join("backups").display().to_string();
+    let failure = |arguments: &[&str]| {
         let output = sandbox.command(arguments).output().unwrap();
         (!output.status.success()).then(|| String::from_utf8(output.stderr).unwrap())
     };
-    assert_eq!(told(&["backup", "--to", &place, "--url", node.url()]), None);
+    assert_eq!(
+        failure(&["backup", "--to", &backup_dir, "--url", node.url()]),
+        None
+    );
     let restore_as = |name| {
-        told(&[
+        failure(&[
             "restore",
             "--from",
-            &place,
+            &backup_dir,
             "--database",
             "e",
             "--as",
@@ -245,31 +251,45 @@ fn backups_keep_the_new_names() {
     };
     assert!(restore_as("d").unwrap().contains("old name"));
     assert_eq!(restore_as("copy"), None);
-    assert_eq!(column(node.client(), "copy", "SELECT v FROM n"), json!([2]));
+    assert_eq!(
+        last_column(node.client(), "copy", "SELECT v FROM n"),
+        json!([2])
+    );
     node.kill();
     let config = sandbox.write_config().display().to_string();
     assert_eq!(
-        told(&["restore", "--from", &place, "--force", "--config", &config]),
+        failure(&[
+            "restore",
+            "--from",
+            &backup_dir,
+            "--force",
+            "--config",
+            &config
+        ]),
         None
     );
     let node = sandbox.start();
-    assert_eq!(column(node.client(), "e", "SELECT v FROM n"), json!([2]));
+    assert_eq!(
+        last_column(node.client(), "e", "SELECT v FROM n"),
+        json!([2])
+    );
 }
 
 #[test]
-fn writes_to_a_node_that_has_not_heard_of_the_changes_arrive() {
+fn writes_to_node_with_stale_schema_are_replicated() {
     let mut cluster = Cluster::new(3);
     cluster.set("flush", "interval_secs", "1");
     cluster.set("cluster", "anti_entropy_interval_secs", "1");
-    let mut cluster = cluster.started();
+    let mut cluster = cluster.start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=1i 1");
-    let has =
-        |values: Value| move |answer: &Value| answer["results"][0]["series"][0]["values"] == values;
-    cluster.wait_alike("d", "SELECT v FROM m", has(json!([[1, 1]])));
+    let has_values = |values: Value| {
+        move |response: &Value| response["results"][0]["series"][0]["values"] == values
+    };
+    cluster.wait_converged("d", "SELECT v FROM m", has_values(json!([[1, 1]])));
     cluster.nodes[2].kill_replicator();
     // Until there is a leader again, a change may be made although its answer is an error.
-    cluster.change(0, "", "CREATE DATABASE d");
+    cluster.change_schema(0, "", "CREATE DATABASE d");
     cluster.client(0).run(RENAMES);
     let _report = cluster
         .client(1)
@@ -277,13 +297,13 @@ fn writes_to_a_node_that_has_not_heard_of_the_changes_arrive() {
     cluster.client(1).write("d", "m v=\"two\" 2");
     cluster.client(2).write("d", "m v=3i 3\nn v=4i 4");
     cluster.nodes[2].start_replicator();
-    cluster.wait_alike(
+    cluster.wait_converged(
         "e",
         "SELECT v FROM n",
-        has(json!([[1, "1"], [2, "two"], [3, "3"]])),
+        has_values(json!([[1, "1"], [2, "two"], [3, "3"]])),
     );
-    cluster.wait_alike("e", "SELECT v FROM /^n~/", has(json!([[4, 4]])));
-    (0..3).for_each(|at| cluster.wait_equal(at));
-    let compared = cluster.client(0).get("/cluster/replicas?database=e").json();
-    assert_eq!(compared["peers"][0]["measurements"], 2, "{compared}");
+    cluster.wait_converged("e", "SELECT v FROM /^n~/", has_values(json!([[4, 4]])));
+    (0..3).for_each(|index| cluster.wait_in_sync(index));
+    let comparison = cluster.client(0).get("/cluster/replicas?database=e").json();
+    assert_eq!(comparison["peers"][0]["measurements"], 2, "{comparison}");
 }

@@ -8,18 +8,18 @@ use std::time::{Duration, Instant};
 use process_tests::compose::Services;
 use process_tests::compose::docker::Containers;
 use process_tests::compose::processes::Processes;
-use process_tests::manual::page;
+use process_tests::manual::page_blocks;
 use process_tests::{tools, wait};
 use serde_json::Value;
 
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// The time for which a node is disconnected.
-const AWAY: Duration = Duration::from_secs(20);
+const OUTAGE_DURATION: Duration = Duration::from_secs(20);
 /// In MB; Debian accounts for half of it.
-const REPLICATOR_IMAGE_MAX: u64 = 120;
+const MAX_REPLICATOR_IMAGE_MB: u64 = 120;
 
 /// Small machines cannot run two clusters at once.
-static ALONE: Mutex<()> = Mutex::new(());
+static EXCLUSIVE: Mutex<()> = Mutex::new(());
 
 /// Databases and replicators. Grafana's image is only available from a registry.
 const NODES: [&str; 6] = [
@@ -32,41 +32,43 @@ const NODES: [&str; 6] = [
 ];
 
 /// Accesses services as their users do.
-struct Asked<S> {
+struct Deployment<S> {
     services: S,
     /// The CA certificate of the nodes; `None` for plain HTTP.
     authority: Option<tempfile::NamedTempFile>,
 }
 
-impl<S: Services> Asked<S> {
+impl<S: Services> Deployment<S> {
     /// Starts a profile without any state. Prints how long the cluster took to form.
-    fn begin(services: S, profile: &str, others: &[&str]) -> Self {
-        let mut asked = Self {
+    fn start(services: S, profile: &str, extra_services: &[&str]) -> Self {
+        let mut deployment = Self {
             services,
             authority: None,
         };
-        let began = Instant::now();
-        asked.services.begin(profile);
+        let start = Instant::now();
+        deployment.services.reset(profile);
         if profile == "tls" {
-            asked.services.start(&["prometheus"]);
-            asked.wait_for_want_of_certificates();
+            deployment.services.start(&["prometheus"]);
+            deployment.wait_for_missing_ca_error();
         }
-        asked.services.start(&[others, &NODES[..]].concat());
+        deployment
+            .services
+            .start(&[extra_services, &NODES[..]].concat());
         if profile == "tls" {
-            let place = tempfile::NamedTempFile::new().unwrap();
-            let authority = wait::until("certificates", LIMIT, || {
+            let ca_file = tempfile::NamedTempFile::new().unwrap();
+            let authority = wait::until("certificates", TIMEOUT, || {
                 let file = "/var/lib/hyperbytedb-tls/authority.pem";
-                let read = asked.services.within("node1", &["cat", file]).output();
+                let read = deployment.services.exec("node1", &["cat", file]).output();
                 read.ok().filter(|read| read.status.success())
             });
-            std::fs::write(&place, authority.stdout).unwrap();
-            asked.authority = Some(place);
+            std::fs::write(&ca_file, authority.stdout).unwrap();
+            deployment.authority = Some(ca_file);
         }
-        wait::until("a database can be made", LIMIT, || {
-            asked.query(8086, "CREATE DATABASE demo")
+        wait::until("a database can be made", TIMEOUT, || {
+            deployment.query(8086, "CREATE DATABASE demo")
         });
-        eprintln!("{profile}: a cluster after {:?}", began.elapsed());
-        asked
+        eprintln!("{profile}: a cluster after {:?}", start.elapsed());
+        deployment
     }
 
     fn url(&self, port: u16, path: &str) -> String {
@@ -89,8 +91,8 @@ impl<S: Services> Asked<S> {
     fn query(&self, port: u16, statement: &str) -> Option<Value> {
         let url = self.url(port, "/query?db=demo");
         let text = self.curl(&["--data-urlencode", &format!("q={statement}"), &url])?;
-        let answer: Value = serde_json::from_str(&text).ok()?;
-        (!text.contains("\"error\"")).then_some(answer)
+        let response: Value = serde_json::from_str(&text).ok()?;
+        (!text.contains("\"error\"")).then_some(response)
     }
 
     fn write(&self, port: u16, lines: &str) -> bool {
@@ -99,8 +101,8 @@ impl<S: Services> Asked<S> {
     }
 
     /// Waits until Prometheus has failed to find the CA certificate of the nodes, to test that it tries again.
-    fn wait_for_want_of_certificates(&self) {
-        wait::until("Prometheus lacks the authority", LIMIT, || {
+    fn wait_for_missing_ca_error(&self) {
+        wait::until("Prometheus lacks the authority", TIMEOUT, || {
             let metrics = self.curl(&["http://localhost:9090/metrics"])?;
             let failed = "prometheus_target_scrape_pools_failed_total ";
             let failed = metrics.lines().find_map(|line| line.strip_prefix(failed))?;
@@ -110,24 +112,24 @@ impl<S: Services> Asked<S> {
 
     /// Waits until Prometheus can scrape all processes.
     fn wait_for_targets(&self) {
-        wait::until("all targets are up", LIMIT, || {
+        wait::until("all targets are up", TIMEOUT, || {
             let url = "http://localhost:9090/api/v1/query?query=sum(up)";
-            let answer: Value = serde_json::from_str(&self.curl(&[url])?).ok()?;
-            let up = answer["data"]["result"][0]["value"][1].as_str()?;
+            let response: Value = serde_json::from_str(&self.curl(&[url])?).ok()?;
+            let up = response["data"]["result"][0]["value"][1].as_str()?;
             (up == "6").then_some(())
         });
     }
 
     fn wait_for_rows(&self, port: u16, count: u64) {
-        wait::until("all points are there", LIMIT, || {
-            let answer = self.query(port, "SELECT count(v) FROM m")?;
-            let found = answer["results"][0]["series"][0]["values"][0][1].as_u64();
-            (found == Some(count)).then_some(())
+        wait::until("all points are there", TIMEOUT, || {
+            let response = self.query(port, "SELECT count(v) FROM m")?;
+            let actual = response["results"][0]["series"][0]["values"][0][1].as_u64();
+            (actual == Some(count)).then_some(())
         });
     }
 
     /// Restarts each service alone while the others receive writes.
-    fn go_and_come(&mut self) {
+    fn check_restarts(&mut self) {
         assert!(self.write(8086, "m v=1 1"));
         self.wait_for_rows(8286, 1);
 
@@ -147,34 +149,34 @@ impl<S: Services> Asked<S> {
         // A node without a network.
         self.services.disconnect("node2");
         assert!(self.write(8086, "m v=1 22"));
-        std::thread::sleep(AWAY);
+        std::thread::sleep(OUTAGE_DURATION);
         self.services.connect("node2");
         let status = ["hyperbytedb", "cluster", "status", "--wait-equal", "60"];
-        tools::run(&mut self.services.within("node1", &status));
+        tools::run(&mut self.services.exec("node1", &status));
         self.wait_for_targets();
-        wait::until("it is healthy", LIMIT, || {
+        wait::until("it is healthy", TIMEOUT, || {
             self.services.is_healthy("node1").then_some(())
         });
     }
 
     /// With files mirrored to a bucket.
-    fn use_bucket(&self) {
+    fn check_s3(&self) {
         assert!(self.write(8086, "m v=1 1"));
         self.wait_for_rows(8286, 1);
         let compact = ["hyperbytedb", "compact", "--wait"];
-        tools::run(&mut self.services.within("node1", &compact));
-        wait::until("a file in the bucket", LIMIT, || {
+        tools::run(&mut self.services.exec("node1", &compact));
+        wait::until("a file in the bucket", TIMEOUT, || {
             let list = ["find", "hyperbytedb/node-1/data"];
-            let listed = self.services.within("s3", &list).output().unwrap().stdout;
+            let listed = self.services.exec("s3", &list).output().unwrap().stdout;
             let listed = String::from_utf8_lossy(&listed);
             listed.contains(".parquet").then_some(())
         });
     }
 
     /// With HTTPS everywhere.
-    fn use_tls(&self) {
+    fn check_tls(&self) {
         // Two nodes form a cluster. The third one may join later.
-        wait::until("the second node takes a point", LIMIT, || {
+        wait::until("the second node takes a point", TIMEOUT, || {
             self.write(8186, "m v=1 1").then_some(())
         });
         self.wait_for_rows(8286, 1);
@@ -183,23 +185,23 @@ impl<S: Services> Asked<S> {
     }
 }
 
-/// Checks everything that the documentation promises of `docker-compose.yml`, with each profile. `look` inspects the
+/// Checks everything that the documentation promises of `docker-compose.yml`, with each profile. `inspect` inspects the
 /// running services.
-fn run_all<S: Services>(services: S, look: impl FnOnce(&S)) {
-    let mut plain = Asked::begin(services, "", &["prometheus"]);
-    plain.go_and_come();
-    look(&plain.services);
-    let stopping = Instant::now();
+fn run_all<S: Services>(services: S, inspect: impl FnOnce(&S)) {
+    let mut plain = Deployment::start(services, "", &["prometheus"]);
+    plain.check_restarts();
+    inspect(&plain.services);
+    let stop_start = Instant::now();
     plain.services.stop();
-    eprintln!("stopped in {:?}", stopping.elapsed());
-    let bucket = Asked::begin(plain.services, "s3", &["s3"]);
-    bucket.use_bucket();
-    Asked::begin(bucket.services, "tls", &["certificates"]).use_tls();
+    eprintln!("stopped in {:?}", stop_start.elapsed());
+    let bucket = Deployment::start(plain.services, "s3", &["s3"]);
+    bucket.check_s3();
+    Deployment::start(bucket.services, "tls", &["certificates"]).check_tls();
 }
 
 #[test]
-fn containers_come_up_and_go_and_come_alone() {
-    let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+fn compose_services_survive_restarts_as_containers() {
+    let _guard = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
     let containers = match Containers::new() {
         Ok(containers) => containers,
         Err(reason) => return tools::skip("containers", &reason),
@@ -207,15 +209,18 @@ fn containers_come_up_and_go_and_come_alone() {
     let replicator = containers.image_size("hyperbytedb-replicator");
     let database = containers.image_size("hyperbytedb");
     eprintln!("images: {database} and {replicator} MB");
-    assert!(replicator < REPLICATOR_IMAGE_MAX);
+    assert!(replicator < MAX_REPLICATOR_IMAGE_MB);
     // A single node, as in the manual.
-    let blocks = page("docs/install.md");
-    let block = blocks.iter().find(|block| block.is("sh docker")).unwrap();
-    let told = containers.shell(&format!(
+    let blocks = page_blocks("docs/install.md");
+    let block = blocks
+        .iter()
+        .find(|block| block.is_tagged("sh docker"))
+        .unwrap();
+    let output = containers.shell(&format!(
         "{}\ndocker rm --force --volumes hyperbytedb; docker volume rm hyperbytedb",
         block.text
     ));
-    assert!(told.contains("ready for queries and writes"), "{told}");
+    assert!(output.contains("ready for queries and writes"), "{output}");
     run_all(containers, |containers| {
         eprintln!("{}", containers.memory());
         let node = containers.inspect("node1");
@@ -225,8 +230,8 @@ fn containers_come_up_and_go_and_come_alone() {
 }
 
 #[test]
-fn processes_do_where_there_is_no_engine() {
-    let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+fn compose_services_survive_restarts_as_processes() {
+    let _guard = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(processes) = Processes::new("processes of docker-compose.yml") {
         run_all(processes, |_| {});
     }

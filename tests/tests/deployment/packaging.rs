@@ -5,35 +5,35 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use process_tests::manual::{Bare, Block, READY, page};
+use process_tests::manual::{CodeBlock, IsolatedShell, WAIT_UNTIL_READY, page_blocks};
 use process_tests::{Machines, dist, tools};
 
 fn script(name: &str) -> Command {
-    Command::new(process_tests::beside(&format!("../scripts/{name}")))
+    Command::new(process_tests::tests_path(&format!("../scripts/{name}")))
 }
 
 /// The directory `dist/`, which nobody else changes while the guard is held.
-fn prepared() -> (PathBuf, MutexGuard<'static, ()>) {
+fn build_dist() -> (PathBuf, MutexGuard<'static, ()>) {
     static DIST: Mutex<()> = Mutex::new(());
     let guard = DIST.lock().unwrap_or_else(PoisonError::into_inner);
-    (dist::make(), guard)
+    (dist::build(), guard)
 }
 
 /// The packages in a directory.
-fn packages(place: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(place).unwrap();
+fn packages(dist_dir: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(dist_dir).unwrap();
     let files = entries.map(|entry| entry.unwrap().path());
     files
-        .filter(|path| path.extension().is_some_and(|ending| ending == "deb"))
+        .filter(|path| path.extension().is_some_and(|extension| extension == "deb"))
         .collect()
 }
 
 #[test]
-fn the_tarball_is_the_same_each_time_and_runs_where_it_is_unpacked() {
-    let (place, _guard) = prepared();
+fn tarball_is_reproducible_and_relocatable() {
+    let (dist_dir, _guard) = build_dist();
     let pack = || {
-        let told = tools::run(script("tarball").env("LEVEL", "1"));
-        let file = place.parent().unwrap().join(told.trim());
+        let output = tools::run(script("tarball").env("LEVEL", "1"));
+        let file = dist_dir.parent().unwrap().join(output.trim());
         let sum = tools::run(Command::new("sha256sum").arg(&file));
         (file, sum)
     };
@@ -44,28 +44,31 @@ fn the_tarball_is_the_same_each_time_and_runs_where_it_is_unpacked() {
     let mut tar = Command::new("tar");
     tools::run(tar.args(unpack).arg(home.path()).arg("-xf").arg(&file));
     let mut unpacked = Command::new(home.path().join("hyperbytedb"));
-    let told = tools::run(unpacked.arg("version"));
+    let output = tools::run(unpacked.arg("version"));
     assert_eq!(
-        told,
-        std::fs::read_to_string(place.join("VERSION")).unwrap()
+        output,
+        std::fs::read_to_string(dist_dir.join("VERSION")).unwrap()
     );
 
     // Follows the manual on an otherwise empty system.
-    let Some(bare) = Bare::new("the tarball") else {
+    let Some(shell) = IsolatedShell::new("the tarball") else {
         return;
     };
-    std::fs::copy(&file, bare.path().join(file.file_name().unwrap())).unwrap();
-    let blocks = page("docs/install.md");
-    let block = blocks.iter().find(|block| block.is("sh tarball")).unwrap();
-    let told = bare.run(&format!(
-        "( {} ) >node.log 2>&1 &\n{READY}\nls -d hyperbytedb-*/data/wal",
+    std::fs::copy(&file, shell.path().join(file.file_name().unwrap())).unwrap();
+    let blocks = page_blocks("docs/install.md");
+    let block = blocks
+        .iter()
+        .find(|block| block.is_tagged("sh tarball"))
+        .unwrap();
+    let output = shell.run(&format!(
+        "( {} ) >node.log 2>&1 &\n{WAIT_UNTIL_READY}\nls -d hyperbytedb-*/data/wal",
         block.text
     ));
-    assert_eq!(told.lines().count(), 1, "{told}");
+    assert_eq!(output.lines().count(), 1, "{output}");
 }
 
 /// Runs a shell command in the Debian installation and returns its output.
-fn within(root: &Path, command: &str) -> String {
+fn run_in_chroot(root: &Path, command: &str) -> String {
     let root = root.display();
     let script = format!("mount -t proc proc {root}/proc && exec chroot {root} sh -ec '{command}'");
     tools::run(Command::new("unshare").args(["--mount", "bash", "-c", &script]))
@@ -87,28 +90,28 @@ fn publish() {
 }
 
 /// `docs/install.md`: installs the packages from a web server.
-fn install_from_repository(place: &Path, root: &Path) {
+fn install_from_repository(dist_dir: &Path, root: &Path) {
     publish();
     let machine = Machines::boot(root, 1);
     let serve = format!(
         "cd {}; python3 -m http.server 80 >/dev/null 2>&1 &",
-        place.join("repository").display()
+        dist_dir.join("repository").display()
     );
-    let _serving = machine.run_beside(&serve);
-    let _named = machine.run(
+    let _serving = machine.run_on_host(&serve);
+    let _output = machine.run(
         1,
         "echo 10.0.0.254 packages.example >>/etc/hosts; mkdir -p /etc/apt/keyrings; \
          curl --silent --retry 50 --retry-connrefused --retry-delay 0 http://packages.example >/dev/null",
     );
-    let blocks = page("docs/install.md");
-    let block = blocks.iter().find(|block| block.is("sh repository"));
+    let blocks = page_blocks("docs/install.md");
+    let block = blocks.iter().find(|block| block.is_tagged("sh repository"));
     let _installed = machine.run(1, &block.unwrap().text);
     // The engine library is installed as a recommended package.
-    let _found = machine.run(1, "hyperbytedb version; ls /usr/lib/hyperbytedb/libchdb.so");
+    let _output = machine.run(1, "hyperbytedb version; ls /usr/lib/hyperbytedb/libchdb.so");
 }
 
 /// A small Debian installation in which apt asks no questions.
-fn debian(root: &Path) {
+fn bootstrap_debian(root: &Path) {
     tools::run(script("docker").arg("root").arg(root));
     std::fs::remove_file(root.join("etc/apt/sources.list")).unwrap();
     std::fs::write(
@@ -120,10 +123,10 @@ fn debian(root: &Path) {
 }
 
 /// Copies packages to root's home directory, with an older version of the database for now.
-fn bring(made: &[PathBuf], root: &Path) {
+fn copy_packages(package_files: &[PathBuf], root: &Path) {
     let to = root.join("root");
     std::fs::create_dir_all(to.join("new")).unwrap();
-    for package in made {
+    for package in package_files {
         let name = package.file_name().unwrap();
         let is_database = name.to_string_lossy().starts_with("hyperbytedb_");
         let new = if is_database { "new" } else { "" };
@@ -132,76 +135,79 @@ fn bring(made: &[PathBuf], root: &Path) {
     let older = "cd root; dpkg-deb --raw-extract new/*.deb x; \
                  sed -i \"s/^Version: .*/Version: 0.0.1/\" x/DEBIAN/control; \
                  dpkg-deb -Znone --build x hyperbytedb_0.0.1.deb; rm -r x";
-    within(root, older);
+    run_in_chroot(root, older);
 }
 
 /// `docs/install.md`: from the installation to the removal.
 fn install(root: &Path) {
-    let blocks = page("docs/install.md");
-    let blocks: Vec<&Block> = blocks
+    let blocks = page_blocks("docs/install.md");
+    let blocks: Vec<&CodeBlock> = blocks
         .iter()
-        .filter(|block| block.is("sh on") || block.is("text output"))
+        .filter(|block| block.is_tagged("sh on") || block.is_tagged("text output"))
         .collect();
-    let [new, answer, upgrade, back, remove] = blocks[..] else {
+    let [install_block, expected_output, upgrade, downgrade, remove] = blocks[..] else {
         panic!("{blocks:#?}");
     };
     let machine = Machines::boot(root, 1);
-    machine.follow([new, answer]);
-    let version = |wanted: &str| {
-        let told = machine.run(1, "dpkg-query --show --showformat='${Version}' hyperbytedb");
-        assert_eq!(told == "0.0.1", wanted == "old", "{told}");
+    machine.run_blocks([install_block, expected_output]);
+    let assert_version = |expected: &str| {
+        let output = machine.run(1, "dpkg-query --show --showformat='${Version}' hyperbytedb");
+        assert_eq!(output == "0.0.1", expected == "old", "{output}");
         assert!(machine.run(1, "hyperbytedb health").contains("pass"));
     };
-    version("old");
-    let _nothing = machine.run(
+    assert_version("old");
+    let _output = machine.run(
         1,
         "echo '# mine' >>/etc/hyperbytedb/node.toml; mkdir old; mv hyperbytedb_*.deb old; mv new/* .",
     );
-    machine.follow([upgrade]);
-    version("new");
+    machine.run_blocks([upgrade]);
+    assert_version("new");
     let configured = machine.run(1, "tail -n 1 /etc/hyperbytedb/node.toml");
     assert_eq!(configured, "# mine\n");
-    machine.follow([back]);
-    version("old");
+    machine.run_blocks([downgrade]);
+    assert_version("old");
     // Small machines can do without the library. When a program is removed, its service stops and its data stays.
-    let _told = machine.run(
+    let _output = machine.run(
         1,
         "apt-get remove hyperbytedb-libchdb; hyperbytedb version; apt-get remove hyperbytedb; \
          ! curl --silent localhost:8086/ping; test -d /var/lib/hyperbytedb/files",
     );
-    machine.follow([remove]);
-    let _nothing = machine.run(
+    machine.run_blocks([remove]);
+    let _output = machine.run(
         1,
         "! ls /var/lib/hyperbytedb /etc/hyperbytedb /usr/bin/hyperbytedb",
     );
 }
 
 /// `docs/install.md`: sets up a service from the tarball.
-fn install_by_hand(place: &Path, root: &Path) {
+fn install_from_tarball(dist_dir: &Path, root: &Path) {
     let unpacked = root.join("root/unpacked");
     std::fs::create_dir(&unpacked).unwrap();
     for program in ["hyperbytedb", "hyperbytedb-replicator"] {
-        std::fs::copy(place.join(program), unpacked.join(program)).unwrap();
+        std::fs::copy(dist_dir.join(program), unpacked.join(program)).unwrap();
     }
-    let units = process_tests::beside("../deploy/systemd");
+    let units = process_tests::tests_path("../deploy/systemd");
     let mut copy = Command::new("cp");
     tools::run(copy.arg("-r").arg(units).arg(&unpacked));
     let machine = Machines::boot(root, 1);
-    let blocks = page("docs/install.md");
-    let block = blocks.iter().find(|block| block.is("sh service"));
+    let blocks = page_blocks("docs/install.md");
+    let block = blocks.iter().find(|block| block.is_tagged("sh service"));
     let commands = format!("cd unpacked; {}\nhyperbytedb health", block.unwrap().text);
     assert!(machine.run(1, &commands).contains("ready for queries"));
     std::fs::remove_dir_all(unpacked).unwrap();
 }
 
 /// `docs/clustering.md`, including the load balancer in front of the nodes.
-fn cluster(root: &Path) {
+fn check_cluster_setup(root: &Path) {
     let machines = Machines::boot(root, 4);
-    let blocks = page("docs/clustering.md");
-    let proxy = blocks.iter().position(|block| block.is("haproxy")).unwrap();
-    machines.follow(&blocks[..proxy]);
-    let place = tempfile::tempdir().unwrap();
-    let file = place.path().join("haproxy.cfg");
+    let blocks = page_blocks("docs/clustering.md");
+    let proxy = blocks
+        .iter()
+        .position(|block| block.is_tagged("haproxy"))
+        .unwrap();
+    machines.run_blocks(&blocks[..proxy]);
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("haproxy.cfg");
     std::fs::write(&file, &blocks[proxy].text).unwrap();
     let _killed = machines.run(2, "systemctl kill --signal=KILL hyperbytedb");
     // It is stopped together with the machines.
@@ -212,22 +218,22 @@ fn cluster(root: &Path) {
          curl --silent --show-error --fail \"$url/query?db=demo\" --data-urlencode 'q=SHOW DATABASES'; done",
         file.display()
     );
-    let output = machines.run_beside(&script);
+    let output = machines.run_on_host(&script);
     assert_eq!(output.matches("[\"demo\"]").count(), 6, "{output}");
     let backup = "install -d -o hyperbytedb /var/backups/hyperbytedb; \
                   sudo -u hyperbytedb hyperbytedb backup --to /var/backups/hyperbytedb";
-    let _taken = machines.run(1, backup);
-    machines.follow(&blocks[proxy..]);
+    let _output = machines.run(1, backup);
+    machines.run_blocks(&blocks[proxy..]);
     // Founds a new cluster from the data of one node.
     let change = "until hyperbytedb query 'CREATE DATABASE anew'; do sleep 0.1; done; \
                   hyperbytedb cluster status --wait-equal 60";
-    let told = machines.run(1, change);
-    assert!(told.contains("10.0.0.3:8086: equal"), "{told}");
+    let output = machines.run(1, change);
+    assert!(output.contains("10.0.0.3:8086: equal"), "{output}");
 }
 
 /// The pages about services, on machines booted by systemd.
 #[test]
-fn packages_and_services_do_what_the_manual_says() {
+fn packages_and_services_match_manual() {
     if !tools::is_root() {
         return tools::skip("the packages", "only root installs them");
     }
@@ -240,62 +246,62 @@ fn packages_and_services_do_what_the_manual_says() {
             return tools::cannot_run("the packages", &reason);
         }
     }
-    let (place, _guard) = prepared();
+    let (dist_dir, _guard) = build_dist();
     // Left over from an earlier version.
-    for old in packages(&place) {
+    for old in packages(&dist_dir) {
         std::fs::remove_file(old).unwrap();
     }
     tools::run(&mut script("package"));
-    let made = packages(&place);
-    assert_eq!(made.len(), 3, "{made:?}");
+    let package_files = packages(&dist_dir);
+    assert_eq!(package_files.len(), 3, "{package_files:?}");
     let home = tempfile::tempdir().unwrap();
     let root = home.path();
-    debian(root);
-    install_by_hand(&place, root);
-    bring(&made, root);
+    bootstrap_debian(root);
+    install_from_tarball(&dist_dir, root);
+    copy_packages(&package_files, root);
     install(root);
 
-    install_from_repository(&place, root);
-    let all = "cd root; rm hyperbytedb_*; mv new/* .; \
+    install_from_repository(&dist_dir, root);
+    let install_all = "cd root; rm hyperbytedb_*; mv new/* .; \
                apt-get install --no-install-recommends ./hyperbytedb_*.deb ./hyperbytedb-replicator_*.deb";
-    within(root, all);
-    let told = within(
+    run_in_chroot(root, install_all);
+    let output = run_in_chroot(
         root,
         "hyperbytedb version; hyperbytedb-replicator --version; \
          hyperbytedb config check --config /etc/hyperbytedb/node.toml",
     );
-    assert_eq!(told.lines().count(), 3, "{told}");
+    assert_eq!(output.lines().count(), 3, "{output}");
     for name in ["docs/security.md", "docs/backup.md"] {
         let machine = Machines::boot(root, 1);
-        let begin = "systemctl enable --now hyperbytedb; hyperbytedb query 'CREATE DATABASE home'; \
+        let setup = "systemctl enable --now hyperbytedb; hyperbytedb query 'CREATE DATABASE home'; \
                      echo 'weather,city=Oslo temperature=3.5' | hyperbytedb write --db home";
-        let _begun = machine.run(1, begin);
-        machine.follow(&page(name));
+        let _output = machine.run(1, setup);
+        machine.run_blocks(&page_blocks(name));
     }
-    cluster(root);
+    check_cluster_setup(root);
 }
 
 #[test]
-fn systemd_understands_the_units() {
+fn systemd_units_are_valid() {
     let analyze = match tools::program("systemd-analyze", "systemd") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("units", &reason),
     };
     let home = tempfile::tempdir().unwrap();
     for name in ["hyperbytedb.service", "hyperbytedb-replicator.service"] {
-        let unit = process_tests::beside(&format!("../deploy/systemd/{name}"));
+        let unit = process_tests::tests_path(&format!("../deploy/systemd/{name}"));
         let text = std::fs::read_to_string(unit).unwrap();
         // The programs are not installed here.
         let text = text.replace("ExecStart=/usr/bin/hyperbytedb", "ExecStart=/bin/true ");
-        let place = home.path().join(name);
-        std::fs::write(&place, text).unwrap();
-        let told = tools::run(Command::new(&analyze).arg("verify").arg(&place));
-        assert!(!told.contains(name), "{told}");
+        let path = home.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        let output = tools::run(Command::new(&analyze).arg("verify").arg(&path));
+        assert!(!output.contains(name), "{output}");
     }
 }
 
 #[test]
-fn docker_build_context_has_the_sources_and_no_local_files() {
+fn docker_context_has_sources_and_no_local_files() {
     if !tools::is_root() {
         return tools::skip("the build context", "only root starts a Docker engine");
     }
@@ -304,19 +310,19 @@ fn docker_build_context_has_the_sources_and_no_local_files() {
 
 /// Workflows run elsewhere, but the targets that they call must exist.
 #[test]
-fn workflows_call_what_the_makefile_has() {
-    let root = process_tests::beside("..");
+fn workflows_call_existing_make_targets() {
+    let root = process_tests::tests_path("..");
     let makefile = std::fs::read_to_string(root.join("Makefile")).unwrap();
-    let mut called = 0;
+    let mut call_count = 0;
     for entry in std::fs::read_dir(root.join(".github/workflows")).unwrap() {
         let text = std::fs::read_to_string(entry.unwrap().path()).unwrap();
         for command in text.lines().filter_map(|line| line.split_once("make ")) {
             let words = command.1.split_whitespace();
             for target in words.take_while(|word| word.chars().all(|c| c.is_ascii_lowercase())) {
                 assert!(makefile.contains(&format!("\n{target}:")), "make {target}");
-                called += 1;
+                call_count += 1;
             }
         }
     }
-    assert!(called > 5, "{called}");
+    assert!(call_count > 5, "{call_count}");
 }

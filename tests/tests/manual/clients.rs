@@ -2,18 +2,18 @@
 
 use std::fs;
 
-use process_tests::manual::{Bare, Block, page};
+use process_tests::manual::{CodeBlock, IsolatedShell, page_blocks};
 use process_tests::tools;
 
 /// The command that runs the program in a block; `None` if the block is not a program.
 fn command(
-    block: &Block,
+    block: &CodeBlock,
     number: usize,
-    place: &std::path::Path,
+    directory: &std::path::Path,
 ) -> Option<Result<String, String>> {
     let (language, package) = (block.words.first()?, block.words.get(1)?.as_str());
-    let write = |ending: &str| {
-        let file = place.join(format!("example-{number}.{ending}"));
+    let write = |extension: &str| {
+        let file = directory.join(format!("example-{number}.{extension}"));
         fs::write(&file, &block.text).unwrap();
         file.display().to_string()
     };
@@ -34,20 +34,20 @@ fn command(
 }
 
 #[test]
-fn examples_for_libraries_work() {
-    let Some(bare) = Bare::new("examples for libraries") else {
+fn library_examples_work() {
+    let Some(shell) = IsolatedShell::new("examples for libraries") else {
         return;
     };
-    let blocks = page("docs/clients.md");
+    let blocks = page_blocks("docs/clients.md");
     let programs = blocks.iter().enumerate();
-    let programs = programs.filter_map(|(number, block)| command(block, number, bare.path()));
+    let programs = programs.filter_map(|(number, block)| command(block, number, shell.path()));
     let commands: Result<Vec<String>, String> = programs.collect();
     let commands = match commands {
         Ok(commands) => commands,
         Err(reason) => return tools::cannot_run("examples for libraries", &reason),
     };
     assert_eq!(commands.len(), 5);
-    let told = bare.run_beside_node(&commands.join("\n"));
-    assert_eq!(told.matches("Oslo").count(), 3, "{told}");
-    assert_eq!(told.lines().count(), 3, "{told}");
+    let output = shell.run_with_node(&commands.join("\n"));
+    assert_eq!(output.matches("Oslo").count(), 3, "{output}");
+    assert_eq!(output.lines().count(), 3, "{output}");
 }

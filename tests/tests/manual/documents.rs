@@ -8,15 +8,15 @@ use std::path::{Path, PathBuf};
 use process_tests::{Sandbox, tools};
 
 /// All configuration keys, as printed by the binary.
-fn keys_of_configuration() -> Vec<String> {
-    let shown = Sandbox::new()
+fn config_keys() -> Vec<String> {
+    let output = Sandbox::new()
         .command(&["config", "show"])
         .output()
         .expect("config show");
-    assert!(shown.status.success());
+    assert!(output.status.success());
     let mut section = String::new();
     let mut keys = Vec::new();
-    for line in String::from_utf8_lossy(&shown.stdout).lines() {
+    for line in String::from_utf8_lossy(&output.stdout).lines() {
         if let Some(name) = line.strip_prefix('[') {
             section = name.trim_end_matches(']').to_string();
         } else if let Some((key, _)) = line.split_once(" = ") {
@@ -28,22 +28,22 @@ fn keys_of_configuration() -> Vec<String> {
 }
 
 /// The files in a directory with one of the given extensions.
-fn files_below(directory: &Path, endings: &[&str], found: &mut Vec<PathBuf>) {
+fn collect_files(directory: &Path, extensions: &[&str], files: &mut Vec<PathBuf>) {
     let entries =
         fs::read_dir(directory).unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
     for entry in entries {
         let path = entry.expect("an entry of a directory").path();
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         if path.is_dir() {
-            files_below(&path, endings, found);
-        } else if endings.iter().any(|ending| name.ends_with(ending)) {
-            found.push(path);
+            collect_files(&path, extensions, files);
+        } else if extensions.iter().any(|extension| name.ends_with(extension)) {
+            files.push(path);
         }
     }
 }
 
 /// The string literals and comments of a program.
-fn texts_of(program: &str) -> String {
+fn extract_strings_and_comments(program: &str) -> String {
     let mut texts = String::new();
     let mut rest = program;
     while let Some(next) = rest.chars().next() {
@@ -58,7 +58,9 @@ fn texts_of(program: &str) -> String {
             } else {
                 (2, "\"")
             };
-            let length = rest[begin..].find(end).map_or(rest.len(), |at| begin + at);
+            let length = rest[begin..]
+                .find(end)
+                .map_or(rest.len(), |offset| begin + offset);
             texts.push_str(&rest[begin..length]);
             texts.push('\n');
             (length + end.len()).min(rest.len())
@@ -69,12 +71,14 @@ fn texts_of(program: &str) -> String {
                 escaped = c == '\\' && !escaped;
                 ends
             };
-            let length = rest[1..].find(is_end).map_or(rest.len(), |at| 1 + at);
+            let length = rest[1..]
+                .find(is_end)
+                .map_or(rest.len(), |offset| 1 + offset);
             texts.push_str(&rest[1..length]);
             texts.push('\n');
             (length + 1).min(rest.len())
         } else if rest.starts_with("'\"'") || rest.starts_with("'\\\"'") {
-            rest[1..].find('\'').map_or(1, |at| at + 2)
+            rest[1..].find('\'').map_or(1, |offset| offset + 2)
         } else {
             next.len_utf8()
         };
@@ -84,64 +88,71 @@ fn texts_of(program: &str) -> String {
 }
 
 /// The words that look like a key in one of the sections.
-fn keys_in<'a>(text: &'a str, sections: &BTreeSet<&str>) -> Vec<&'a str> {
+fn find_keys<'a>(text: &'a str, sections: &BTreeSet<&str>) -> Vec<&'a str> {
     /// File extensions, because file names look like keys.
-    const FILES: [&str; 9] = ["rs", "md", "py", "toml", "pem", "key", "json", "sock", "go"];
-    let is_of_path = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '.';
-    let is_of_key = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_' || c == '.';
-    let words = text.split_inclusive(|c| !is_of_path(c));
+    const EXTENSIONS: [&str; 9] = ["rs", "md", "py", "toml", "pem", "key", "json", "sock", "go"];
+    let is_path_char = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '.';
+    let is_key_char =
+        |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_' || c == '.';
+    let words = text.split_inclusive(|c| !is_path_char(c));
     let paths = words.filter_map(|word| {
-        let path = word.trim_end_matches(|c| !is_of_path(c));
+        let path = word.trim_end_matches(|c| !is_path_char(c));
         let is_call = word.len() > path.len() && word.ends_with('(');
         let path = path.trim_end_matches('.');
         let (section, key) = path.split_once('.')?;
-        let ending = key.rsplit('.').next().unwrap_or_default();
-        let is_key = sections.contains(section) && !is_call && !FILES.contains(&ending);
-        let is_key = is_key && key.chars().all(is_of_key);
+        let extension = key.rsplit('.').next().unwrap_or_default();
+        let is_key = sections.contains(section) && !is_call && !EXTENSIONS.contains(&extension);
+        let is_key = is_key && key.chars().all(is_key_char);
         is_key.then_some(path)
     });
     paths.collect()
 }
 
 #[test]
-fn every_key_that_a_text_names_exists() {
-    let keys = keys_of_configuration();
+fn mentioned_config_keys_exist() {
+    let keys = config_keys();
     let sections: BTreeSet<&str> = keys
         .iter()
         .filter_map(|key| key.split('.').next())
         .collect();
-    let root = process_tests::beside("..");
+    let root = process_tests::tests_path("..");
     let mut files = Vec::new();
     for directory in ["docs", "hyperbytedb", "observability", "crates/daemon"] {
-        files_below(&root.join(directory), &[".rs", ".md"], &mut files);
+        collect_files(&root.join(directory), &[".rs", ".md"], &mut files);
     }
     // This file contains invalid keys on purpose.
     files.retain(|file| !file.ends_with("config/src/tests.rs"));
     files.extend(["README.md", "ARCHITECTURE.md", "CHANGELOG.md"].map(|name| root.join(name)));
-    let mut named = 0;
+    let mut mention_count = 0;
     let mut missing = Vec::new();
     for file in files {
         let text = fs::read_to_string(&file).expect("a file of the repository");
-        let is_program = file.extension().is_some_and(|ending| ending == "rs");
-        let text = if is_program { texts_of(&text) } else { text };
-        for key in keys_in(&text, &sections) {
-            named += 1;
-            let exists = keys.iter().any(|own| own == key)
-                || keys.iter().any(|own| own.starts_with(&format!("{key}.")));
+        let is_program = file.extension().is_some_and(|extension| extension == "rs");
+        let text = if is_program {
+            extract_strings_and_comments(&text)
+        } else {
+            text
+        };
+        for key in find_keys(&text, &sections) {
+            mention_count += 1;
+            let exists = keys.iter().any(|existing| existing == key)
+                || keys
+                    .iter()
+                    .any(|existing| existing.starts_with(&format!("{key}.")));
             if !exists {
                 missing.push(format!("{}: {key}", file.display()));
             }
         }
     }
-    assert!(named > 100, "only {named} keys are named");
+    assert!(mention_count > 100, "only {mention_count} keys are named");
     assert!(missing.is_empty(), "{}", missing.join("\n"));
 }
 
 /// The documents for readers.
 fn documents() -> Vec<PathBuf> {
-    let root = process_tests::beside("..");
+    let root = process_tests::tests_path("..");
     let mut files = Vec::new();
-    files_below(&root.join("docs"), &[".md"], &mut files);
+    collect_files(&root.join("docs"), &[".md"], &mut files);
     let top = [
         "README.md",
         "ARCHITECTURE.md",
@@ -157,10 +168,10 @@ fn anchors(text: &str) -> BTreeSet<String> {
     let headings = text.lines().filter(|line| line.starts_with('#'));
     let anchor = |heading: &str| {
         let title = heading.trim_start_matches('#').trim().to_lowercase();
-        let kept = title
+        let allowed = title
             .chars()
             .filter(|c| c.is_alphanumeric() || " -_".contains(*c));
-        kept.collect::<String>().replace(' ', "-")
+        allowed.collect::<String>().replace(' ', "-")
     };
     headings.map(anchor).collect()
 }
@@ -168,35 +179,35 @@ fn anchors(text: &str) -> BTreeSet<String> {
 /// The targets of a document's links, except those to other sites.
 fn links(text: &str) -> impl Iterator<Item = &str> {
     let links = text.split("](").skip(1);
-    let places = links.filter_map(|rest| Some(rest.split_once(')')?.0));
-    places.filter(|place| !place.contains("://"))
+    let targets = links.filter_map(|rest| Some(rest.split_once(')')?.0));
+    targets.filter(|target| !target.contains("://"))
 }
 
 #[test]
-fn every_link_leads_somewhere() {
+fn document_links_resolve() {
     let mut broken = Vec::new();
-    let mut followed = 0;
+    let mut link_count = 0;
     for document in documents() {
         let text = fs::read_to_string(&document).expect("a file of the repository");
         for link in links(&text) {
-            followed += 1;
+            link_count += 1;
             let (file, section) = link.split_once('#').unwrap_or((link, ""));
             let target = match file {
                 "" => document.clone(),
                 file => document.with_file_name(file),
             };
-            let leads = match section {
+            let resolves = match section {
                 "" => target.exists(),
                 section => {
                     fs::read_to_string(&target).is_ok_and(|text| anchors(&text).contains(section))
                 }
             };
-            if !leads {
+            if !resolves {
                 broken.push(format!("{}: {link}", document.display()));
             }
         }
     }
-    assert!(followed > 20, "only {followed} links were found");
+    assert!(link_count > 20, "only {link_count} links were found");
     assert!(broken.is_empty(), "{}", broken.join("\n"));
 }
 
@@ -208,8 +219,8 @@ fn every_command_is_documented() {
     let names = commands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let names: Vec<&str> = names.filter(|name| !["", "help"].contains(name)).collect();
     assert!(names.len() > 15, "{help}");
-    let place = process_tests::beside("../docs/command-line.md");
-    let text = fs::read_to_string(place).expect("a file of the repository");
+    let path = process_tests::tests_path("../docs/command-line.md");
+    let text = fs::read_to_string(path).expect("a file of the repository");
     for name in names {
         let command = format!("`hyperbytedb {name}");
         assert!(text.contains(&command), "docs/command-line.md: no {name}");

@@ -13,12 +13,12 @@ mod monitoring;
 mod proxies;
 mod readme;
 
-use process_tests::manual::{Bare, duckdb, page};
+use process_tests::manual::{IsolatedShell, duckdb, page_blocks};
 use process_tests::tools;
 
 /// The names of all pages in `docs/`.
 fn pages() -> Vec<String> {
-    let entries = std::fs::read_dir(process_tests::beside("../docs")).unwrap();
+    let entries = std::fs::read_dir(process_tests::tests_path("../docs")).unwrap();
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let pages = names.filter(|name| name.ends_with(".md"));
     pages.map(|name| format!("docs/{name}")).collect()
@@ -26,25 +26,28 @@ fn pages() -> Vec<String> {
 
 /// Runs the blocks marked `sh run` in order, with a new node for each page.
 #[test]
-fn marked_commands_of_every_page_work() {
-    let tools_of_python = tempfile::tempdir().unwrap();
-    let duckdb = match duckdb(tools_of_python.path()) {
+fn runnable_blocks_of_all_pages_work() {
+    let tool_dir = tempfile::tempdir().unwrap();
+    let duckdb = match duckdb(tool_dir.path()) {
         Ok(duckdb) => duckdb,
         Err(reason) => return tools::cannot_run("marked commands", &reason),
     };
-    let mut ran = 0;
+    let mut page_count = 0;
     for name in pages() {
-        let blocks = page(&name);
-        if !blocks.iter().any(|block| block.is("sh run")) {
+        let blocks = page_blocks(&name);
+        if !blocks.iter().any(|block| block.is_tagged("sh run")) {
             continue;
         }
-        let Some(bare) = Bare::new("marked commands") else {
+        let Some(shell) = IsolatedShell::new("marked commands") else {
             return;
         };
         eprintln!("{name}");
-        bare.add("duckdb", &duckdb);
-        bare.follow(&blocks, Bare::run_beside_node);
-        ran += 1;
+        shell.add_program("duckdb", &duckdb);
+        shell.run_blocks(&blocks, IsolatedShell::run_with_node);
+        page_count += 1;
     }
-    assert!(ran > 3, "only {ran} pages have marked commands");
+    assert!(
+        page_count > 3,
+        "only {page_count} pages have marked commands"
+    );
 }

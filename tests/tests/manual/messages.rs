@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use process_tests::node::files_below;
+use process_tests::node::find_files;
 
 /// Messages of libraries.
-const OF_OTHERS: [&str; 1] = ["invalid peer certificate"];
+const LIBRARY_MESSAGES: [&str; 1] = ["invalid peer certificate"];
 
 /// The source code of all programs, with multi-line strings joined.
 fn sources() -> String {
@@ -18,7 +18,7 @@ fn sources() -> String {
         "crates",
         "observability",
     ] {
-        for file in files_below(&process_tests::beside("..").join(name), ".rs") {
+        for file in find_files(&process_tests::tests_path("..").join(name), ".rs") {
             text.push_str(&source(&file));
         }
     }
@@ -33,10 +33,10 @@ fn source(file: &Path) -> String {
 }
 
 #[test]
-fn every_message_is_one_that_a_program_has() {
-    let page = fs::read_to_string(process_tests::beside("../docs/troubleshooting.md")).unwrap();
+fn quoted_messages_exist_in_sources() {
+    let page = fs::read_to_string(process_tests::tests_path("../docs/troubleshooting.md")).unwrap();
     let sources = sources();
-    let mut looked_at = 0;
+    let mut message_count = 0;
     let mut missing = Vec::new();
     for table in page.split("\n| Message |").skip(1) {
         let rows = table
@@ -44,14 +44,14 @@ fn every_message_is_one_that_a_program_has() {
             .skip(2)
             .take_while(|line| line.starts_with("| "));
         for message in rows.filter_map(|row| row.split('`').nth(1)) {
-            looked_at += 1;
+            message_count += 1;
             let mut parts = message.split('…').map(str::trim);
-            let is_known = parts.all(|part| sources.contains(part));
-            if !is_known && !OF_OTHERS.contains(&message) {
+            let exists = parts.all(|part| sources.contains(part));
+            if !exists && !LIBRARY_MESSAGES.contains(&message) {
                 missing.push(message);
             }
         }
     }
-    assert!(looked_at > 20, "only {looked_at} messages");
+    assert!(message_count > 20, "only {message_count} messages");
     assert!(missing.is_empty(), "{missing:#?}");
 }

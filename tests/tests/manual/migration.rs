@@ -1,6 +1,6 @@
 //! `docs/from-influxdb.md`: the complete migration from a running InfluxDB to a node, exactly as written.
 
-use process_tests::manual::{Bare, page};
+use process_tests::manual::{IsolatedShell, page_blocks};
 use process_tests::tools;
 
 /// An InfluxDB with points, and a continuous query.
@@ -28,20 +28,22 @@ END
     old /query --data-urlencode 'q=CREATE CONTINUOUS QUERY c ON telegraf BEGIN SELECT max(v) INTO n FROM m GROUP BY time(1d) END' >/dev/null
     seq 100 | sed 's/.*/m v=& &/' | old '/write?db=telegraf' --data-binary @-";
 /// The expected state at the end.
-const ASK: &str = "
+const CHECK: &str = "
     hyperbytedb query --db telegraf 'SELECT count(v) FROM m' | tail -1
     hyperbytedb query 'SHOW USERS; SHOW CONTINUOUS QUERIES'";
 
 #[test]
-fn the_way_from_influxdb_works() {
+fn migration_guide_works() {
     if let Err(reason) = tools::program("influxd", "influxdb") {
         return tools::cannot_run("the way from InfluxDB", &reason);
     }
-    let Some(bare) = Bare::new("the way from InfluxDB") else {
+    let Some(shell) = IsolatedShell::new("the way from InfluxDB") else {
         return;
     };
-    let blocks = page("docs/from-influxdb.md");
-    let steps = blocks.iter().filter(|block| block.is("sh migration"));
+    let blocks = page_blocks("docs/from-influxdb.md");
+    let steps = blocks
+        .iter()
+        .filter(|block| block.is_tagged("sh migration"));
     let steps: Vec<String> = steps
         .map(|block| {
             let text = block
@@ -57,13 +59,13 @@ fn the_way_from_influxdb_works() {
     // Points that come after the first step are copied, or migrated by the last one.
     let (first, rest) = steps.split_at(1);
     let later = "old '/write?db=telegraf' --data-binary 'm v=1 1000'";
-    let script = [PREPARE, &first.concat(), later, &rest.concat(), ASK].join("\n");
-    let told = bare.run_beside_node(&script);
-    assert!(told.contains("equal"), "{told}");
-    assert!(told.contains(",101\n"), "{told}");
-    assert!(told.contains("anna,false"), "{told}");
+    let script = [PREPARE, &first.concat(), later, &rest.concat(), CHECK].join("\n");
+    let output = shell.run_with_node(&script);
+    assert!(output.contains("equal"), "{output}");
+    assert!(output.contains(",101\n"), "{output}");
+    assert!(output.contains("anna,false"), "{output}");
     assert!(
-        told.contains("CREATE CONTINUOUS QUERY c ON telegraf"),
-        "{told}"
+        output.contains("CREATE CONTINUOUS QUERY c ON telegraf"),
+        "{output}"
     );
 }

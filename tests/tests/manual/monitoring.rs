@@ -3,24 +3,24 @@
 use std::fs;
 use std::process::Command;
 
-use process_tests::manual::page;
+use process_tests::manual::page_blocks;
 use process_tests::tools;
 
 #[test]
-fn prometheus_takes_the_configuration_and_the_alerts_know_its_jobs() {
+fn scrape_config_is_valid_and_has_jobs_used_by_alerts() {
     let promtool = match tools::program("promtool", "prometheus") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("the configuration of Prometheus", &reason),
     };
-    let blocks = page("docs/operating.md");
+    let blocks = page_blocks("docs/operating.md");
     let block = blocks
         .iter()
-        .find(|block| block.is("yaml prometheus"))
+        .find(|block| block.is_tagged("yaml prometheus"))
         .unwrap();
-    let place = tempfile::tempdir().unwrap();
-    let rules = process_tests::beside("../deploy/prometheus/alerts.yml");
-    fs::copy(&rules, place.path().join("alerts.yml")).unwrap();
-    let file = place.path().join("prometheus.yml");
+    let directory = tempfile::tempdir().unwrap();
+    let rules = process_tests::tests_path("../deploy/prometheus/alerts.yml");
+    fs::copy(&rules, directory.path().join("alerts.yml")).unwrap();
+    let file = directory.path().join("prometheus.yml");
     fs::write(&file, &block.text).unwrap();
     tools::run(Command::new(promtool).args(["check", "config"]).arg(file));
     let rules = fs::read_to_string(rules).unwrap();

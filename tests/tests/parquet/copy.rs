@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
-use process_tests::bucket_service::BucketService;
+use process_tests::s3_service::S3Service;
 use process_tests::{Node, Sandbox, tools};
 use serde_json::{Value, json};
 
@@ -44,7 +44,7 @@ impl ExportedNode {
     }
 
     /// Lets the points expire that are older than a number of days.
-    pub fn keep_days(&self, days: i64) {
+    pub fn set_retention_days(&self, days: i64) {
         self.execute(&format!(
             "ALTER RETENTION POLICY autogen ON db DURATION {days}d"
         ));
@@ -68,7 +68,7 @@ impl ExportedNode {
         let inject = format!("inject=/^rename:signal=KILL:when={nth}");
         let mut command = self
             .sandbox
-            .command_of(&strace, &["-e", "trace=/^rename", "-e", &inject]);
+            .command_for(&strace, &["-e", "trace=/^rename", "-e", &inject]);
         command.arg(export.get_program()).args(export.get_args());
         let Output { status, stderr, .. } = command.output().expect("strace runs");
         let log = String::from_utf8_lossy(&stderr);
@@ -113,7 +113,7 @@ pub fn now_us() -> i64 {
 }
 
 #[test]
-fn widened_field_is_rewritten_also_outside_of_the_time_range() {
+fn widened_field_is_rewritten_outside_export_range() {
     let copy = ExportedNode::start();
     copy.write("m v=1i", JANUARY);
     copy.export(&[]);
@@ -126,7 +126,7 @@ fn widened_field_is_rewritten_also_outside_of_the_time_range() {
 }
 
 #[test]
-fn new_field_leaves_earlier_files_alone() {
+fn new_field_does_not_rewrite_earlier_files() {
     let copy = ExportedNode::start();
     copy.write("m v=1", JANUARY);
     copy.export(&[]);
@@ -155,7 +155,7 @@ fn columns_named_like_directory_keys_survive() {
 }
 
 #[test]
-fn duckdb_keeps_apart_fields_that_differ_only_in_case() {
+fn duckdb_distinguishes_fields_differing_only_in_case() {
     let copy = ExportedNode::start();
     copy.write("m v=1", JANUARY);
     copy.export(&[]);
@@ -169,7 +169,7 @@ fn duckdb_keeps_apart_fields_that_differ_only_in_case() {
 }
 
 #[test]
-fn export_killed_after_new_type_is_repaired_when_type_returns() {
+fn export_killed_after_type_change_is_repaired_on_revert() {
     let copy = ExportedNode::start();
     copy.write("m v=1i", JANUARY);
     copy.write("m v=2i", FEBRUARY);
@@ -196,14 +196,14 @@ fn killed_export_leaves_no_visible_partial_file() {
 }
 
 #[test]
-fn expired_day_with_nanoseconds_fails_export_in_microseconds() {
+fn microsecond_export_fails_on_expired_nanosecond_day() {
     let copy = ExportedNode::start();
     copy.node
         .client()
         .write("db", &format!("m v=1 {JANUARY}001"));
     copy.write("m v=2", now_us());
     copy.export(&["--timestamps", "ns"]);
-    copy.keep_days(30);
+    copy.set_retention_days(30);
     let output = copy.command(&[]).output().unwrap();
     let message = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(3), "{message}");
@@ -214,7 +214,7 @@ fn expired_day_with_nanoseconds_fails_export_in_microseconds() {
 
 #[test]
 fn expired_day_in_bucket_is_converted_once() {
-    let bucket = BucketService::s3s().expect("a bucket");
+    let bucket = S3Service::s3s().expect("a bucket");
     let copy = ExportedNode::start_in(bucket.configure(Sandbox::new()));
     let config = copy.sandbox.write_config();
     let export = || {
@@ -236,7 +236,7 @@ fn expired_day_in_bucket_is_converted_once() {
     copy.write("a:b v=1i", JANUARY);
     export();
     copy.write("a:b v=2.5", now_us());
-    copy.keep_days(30);
+    copy.set_retention_days(30);
     assert!(export().starts_with("2 files, "));
     assert_eq!(export(), "0 files, 0 B\n");
     let key = "copy/db=db/rp=autogen/measurement=a%3Ab/date=2020-01-01/points.parquet";
@@ -251,7 +251,7 @@ fn expired_day_in_bucket_is_converted_once() {
 #[test]
 fn expired_days_of_earlier_version_are_repaired_without_loss() {
     let copy = ExportedNode::start();
-    let fixture = process_tests::beside("tests/parquet/old_copy");
+    let fixture = process_tests::tests_path("tests/parquet/old_copy");
     let location = copy.sandbox.path().join("copy");
     tools::run(Command::new("cp").arg("-r").arg(fixture).arg(&location));
     // Makes this node's database the one that was exported.
@@ -266,7 +266,7 @@ fn expired_days_of_earlier_version_are_repaired_without_loss() {
     fs::write(state_path, state.to_string()).unwrap();
 
     let now = now_us();
-    copy.keep_days(30);
+    copy.set_retention_days(30);
     copy.write("m,x=d v=4,w=\"text\",x=5i", now);
     let printed = copy.export(&[]);
     assert!(printed.contains("now in the column w_float"), "{printed}");

@@ -9,7 +9,7 @@ use super::copy::{DAY_US, ExportedNode, FEBRUARY, JANUARY, now_us};
 use super::engines::Engine;
 
 const HOUR_US: i64 = DAY_US / 24;
-const KEPT: &str = "may have expired rather than been deleted";
+const EXPIRY_WARNING: &str = "may have expired rather than been deleted";
 
 /// The start of the day before yesterday.
 fn earlier_day() -> i64 {
@@ -38,20 +38,20 @@ impl ExportedNode {
 }
 
 #[test]
-fn partly_expired_day_gets_writes_and_deletes_and_keeps_expired_points() {
+fn partly_expired_day_is_updated_and_keeps_expired_points() {
     let (copy, mut duckdb) = (ExportedNode::start(), Engine::duckdb());
-    let at = |hour| earlier_day() + hour * HOUR_US;
-    let (early, late, last) = (at(1), at(21), at(22));
+    let at_hour = |hour| earlier_day() + hour * HOUR_US;
+    let (early, late, last) = (at_hour(1), at_hour(21), at_hour(22));
     copy.write("m,host=a v=1,w=0.5", early);
     copy.write("m,host=b v=2", early + 1);
     copy.write("m v=3", late);
     copy.export(&[]);
-    copy.expire_before(at(12));
+    copy.expire_before(at_hour(12));
     copy.write("m v=4", last);
-    assert!(copy.export(&[]).contains(KEPT));
+    assert!(copy.export(&[]).contains(EXPIRY_WARNING));
     assert_eq!(copy.values(&mut duckdb), "db.m=1 db.m=2 db.m=3 db.m=4");
 
-    copy.keep_days(30);
+    copy.set_retention_days(30);
     copy.execute(&format!("DELETE FROM m WHERE time = {late}000"));
     copy.write("m,host=a v=77", early);
     copy.export(&[]);
@@ -62,7 +62,7 @@ fn partly_expired_day_gets_writes_and_deletes_and_keeps_expired_points() {
     ]));
 
     copy.execute("DROP MEASUREMENT m");
-    assert!(copy.export(&[]).contains(KEPT));
+    assert!(copy.export(&[]).contains(EXPIRY_WARNING));
     assert_eq!(copy.values(&mut duckdb), "db.m=77 db.m=2");
     assert_eq!(copy.export(&[]), "0 files, 0 B\n");
 }
@@ -74,8 +74,8 @@ fn day_that_expired_between_exports_survives_lengthened_policy() {
     copy.write("m v=2", day + DAY_US);
     copy.export(&[]);
     copy.expire_before(day);
-    copy.keep_days(30);
-    assert!(copy.export(&[]).contains(KEPT));
+    copy.set_retention_days(30);
+    assert!(copy.export(&[]).contains(EXPIRY_WARNING));
     assert_eq!(copy.values(&mut Engine::duckdb()), "db.m=1 db.m=2");
 }
 
@@ -86,7 +86,7 @@ fn expired_point_survives_point_in_same_microsecond() {
     write(&format!("m v=1 {day}001\nm v=2 {day}002"));
     copy.export(&[]);
     copy.expire_before(day + HOUR_US);
-    copy.keep_days(30);
+    copy.set_retention_days(30);
     write(&format!("m v=2 {day}002"));
     copy.export(&[]);
     let rows = Engine::duckdb().read_copy(&copy.directory("m"));
@@ -95,7 +95,7 @@ fn expired_point_survives_point_in_same_microsecond() {
 }
 
 #[test]
-fn policy_of_hours_is_exported() {
+fn policy_shorter_than_one_day_is_exported() {
     let (copy, now) = (ExportedNode::start(), now_us());
     copy.expire_before(now - 5 * HOUR_US);
     copy.write("m v=1", now - 3 * HOUR_US);
@@ -129,7 +129,7 @@ fn renames_leave_only_expired_points_under_old_name() {
 }
 
 #[test]
-fn removed_file_returns_and_day_without_state_is_kept_with_warning() {
+fn removed_file_is_restored_and_untracked_day_is_kept() {
     let (copy, mut duckdb) = (ExportedNode::start(), Engine::duckdb());
     copy.write("m v=1", JANUARY);
     copy.write("m v=2", FEBRUARY);
@@ -149,7 +149,7 @@ fn removed_file_returns_and_day_without_state_is_kept_with_warning() {
             .command(&["compact", "--wait", "--url", copy.node.url()]),
     );
     fs::remove_file(copy.sandbox.path().join("copy/_export.json")).unwrap();
-    assert!(copy.export(&[]).contains(KEPT));
+    assert!(copy.export(&[]).contains(EXPIRY_WARNING));
     assert_eq!(copy.values(&mut duckdb), "db.m=1 db.m=2");
 }
 
@@ -168,9 +168,9 @@ fn export_removes_deleted_days_only_within_its_selection() {
 }
 
 #[test]
-fn dropped_policy_leaves_points_that_may_have_expired_since_last_export() {
+fn dropped_policy_keeps_possibly_expired_points() {
     let (copy, day) = (ExportedNode::start(), earlier_day());
-    copy.keep_days(30);
+    copy.set_retention_days(30);
     copy.write("m v=1", day - 8 * DAY_US);
     copy.write("m v=2", day + DAY_US);
     copy.export(&[]);
@@ -182,12 +182,12 @@ fn dropped_policy_leaves_points_that_may_have_expired_since_last_export() {
     *duration = json!(5 * DAY_US * 1000);
     fs::write(path, state.to_string()).unwrap();
     copy.execute("DROP RETENTION POLICY autogen ON db");
-    assert!(copy.export(&[]).contains(KEPT));
+    assert!(copy.export(&[]).contains(EXPIRY_WARNING));
     assert_eq!(copy.values(&mut Engine::duckdb()), "db.m=1");
 }
 
 #[test]
-fn field_in_two_columns_of_merged_day_is_reunited_when_type_returns() {
+fn split_field_columns_are_merged_when_type_reverts() {
     let (copy, day) = (ExportedNode::start(), earlier_day());
     let late = day + 21 * HOUR_US;
     copy.write("m v=0.75", day);

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use process_tests::random::{Random, seed_or};
+use process_tests::random::{SplitMixRng, seed_or};
 use process_tests::{setting, tools};
 use serde_json::Value;
 
@@ -47,7 +47,7 @@ struct FieldTypes {
 
 struct Model {
     copy: ExportedNode,
-    random: Random,
+    random: SplitMixRng,
     now: i64,
     written: i64,
     /// The days that have not expired.
@@ -71,7 +71,7 @@ impl Model {
     fn new(seed: u64) -> Self {
         Self {
             copy: ExportedNode::start(),
-            random: Random::new(seed),
+            random: SplitMixRng::new(seed),
             now: now_us(),
             written: 0,
             ages: AGES.to_vec(),
@@ -107,8 +107,8 @@ impl Model {
             Some(FieldType::Text) => FieldType::Text,
             Some(_) => number,
         };
-        let of_day = *types.by_age.entry(age).or_insert(new);
-        types.declared.unwrap_or(of_day)
+        let day_type = *types.by_age.entry(age).or_insert(new);
+        types.declared.unwrap_or(day_type)
     }
 
     fn write(&mut self) {
@@ -120,10 +120,10 @@ impl Model {
         let field = self.random.below(FIELDS.len());
         let (tag, key) = (self.pick(&TAGS), FIELDS[field]);
         self.written += 1;
-        let whole = field as i64 * 1000 + self.written;
+        let integer = field as i64 * 1000 + self.written;
         let (text, cell) = match self.writable_type(key, age) {
-            FieldType::Integer => (format!("{whole}i"), Cell::Number(whole as f64)),
-            FieldType::Float => (format!("{whole}.5"), Cell::Number(whole as f64 + 0.5)),
+            FieldType::Integer => (format!("{integer}i"), Cell::Number(integer as f64)),
+            FieldType::Float => (format!("{integer}.5"), Cell::Number(integer as f64 + 0.5)),
             FieldType::Text => (
                 format!("\"field:{key}\""),
                 Cell::Text(format!("field:{key}")),
@@ -176,7 +176,7 @@ impl Model {
                 if !types
                     .by_age
                     .values()
-                    .any(|of_day| *of_day == FieldType::Text)
+                    .any(|day_type| *day_type == FieldType::Text)
                 {
                     types.declared = Some(declared);
                     let statement = format!("{alter} ALTER FIELD \"{field}\" TYPE {keyword} FORCE");
@@ -223,12 +223,12 @@ impl Model {
     /// writes a point to an expired day.
     fn expire_oldest_day(&mut self, engines: &mut [Engine]) {
         let age = self.ages.pop().expect("a day");
-        self.copy.keep_days(age - 10);
+        self.copy.set_retention_days(age - 10);
         self.lose_points_before(self.day_start(age - 1));
         if self.random.below(3) > 0 {
-            self.copy.keep_days(400);
-            let age_of_point = self.pick(&[age, AGES[AGES.len() - 1]]);
-            self.write_on(age_of_point);
+            self.copy.set_retention_days(400);
+            let point_age = self.pick(&[age, AGES[AGES.len() - 1]]);
+            self.write_on(point_age);
             self.export_and_compare(engines, 0);
             self.lose_points_before(self.day_start(age - 1));
         }
@@ -281,14 +281,14 @@ impl Model {
                 let directory = self.copy.directory(&name);
                 engines[0].assert_types_agree(&directory);
                 let engine = &mut engines[turn % engines.len()];
-                let points = self.points_in(&engine.read_copy(&directory));
+                let points = self.parse_points(&engine.read_copy(&directory));
                 assert_eq!(points, expected, "{name} in {}", engine.name);
             }
         }
     }
 
     /// Asserts that each column has one tag or field, and that points which the node has are in one column for each.
-    fn points_in(&self, rows: &[Row]) -> Points {
+    fn parse_points(&self, rows: &[Row]) -> Points {
         let mut sources = BTreeMap::new();
         let mut live_columns = BTreeMap::new();
         let mut points = Points::new();
@@ -320,7 +320,7 @@ impl Model {
 fn copy_matches_model_after_random_changes() {
     let mut engines = Engine::all();
     let first = seed_or(1);
-    for seed in first..first + setting::number("COPY_SEEDS", 2) {
+    for seed in first..first + setting::env_number("COPY_SEEDS", 2) {
         eprintln!("TEST_SEED={seed}");
         let mut model = Model::new(seed);
         for turn in 0..EXPORTS {

@@ -31,7 +31,7 @@ impl Engine {
             Self::start("DuckDB", current, None),
             Self::start("ClickHouse", current, Some(&library)),
         ];
-        if setting::number("WITH_SPARK", 0) == 1 {
+        if setting::env_number("WITH_SPARK", 0) == 1 {
             tools::program("java", "default-jre-headless").expect("Java for Spark");
             engines.push(Self::start("Spark", &["pyspark==4.3.0"], None));
         }
@@ -46,7 +46,7 @@ impl Engine {
     pub fn start(name: &'static str, packages: &[&str], library: Option<&Path>) -> Self {
         let python = tools::python(packages).expect("a Python with the engine");
         let mut process = Command::new(python)
-            .arg(process_tests::beside("tests/parquet/query_engine.py"))
+            .arg(process_tests::tests_path("tests/parquet/query_engine.py"))
             .arg(name)
             .args(library)
             .env("SPARK_LOCAL_IP", "127.0.0.1")

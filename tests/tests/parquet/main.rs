@@ -57,7 +57,7 @@ fn pyarrow_and_duckdb_read_the_files() {
     node.stop();
     let root = sandbox.data_dir();
     for reader in ["pyarrow_reads.py", "duckdb_reads.py"] {
-        let program = process_tests::beside(&format!("tests/parquet/{reader}"));
+        let program = process_tests::tests_path(&format!("tests/parquet/{reader}"));
         let mut command = Command::new(&python);
         // -B: writes no bytecode to the source tree.
         command.arg("-B").arg(&program).arg(&root);
@@ -67,7 +67,7 @@ fn pyarrow_and_duckdb_read_the_files() {
 }
 
 /// A node with these points, except for those of one host.
-fn with_a_deleted_host() -> (Sandbox, Node) {
+fn node_with_deleted_host() -> (Sandbox, Node) {
     let sandbox = Sandbox::new().with("write", "unsigned_integers", "true");
     let node = sandbox.start();
     let client = node.client();
@@ -80,12 +80,12 @@ fn with_a_deleted_host() -> (Sandbox, Node) {
 /// Runs the output of `hyperbytedb files` with the programs for which it is meant. Up to the time that it names, they
 /// must return the same counts as InfluxQL, although some points are deleted and others are in memory.
 #[test]
-fn listed_files_give_the_answers_of_the_node() {
+fn listed_files_match_node_query_results() {
     let python = match tools::python(tools::DUCKDB_ENVIRONMENTS[0]) {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("reading listed files", &reason),
     };
-    let (sandbox, node) = with_a_deleted_host();
+    let (sandbox, node) = node_with_deleted_host();
     let client = node.client();
     let compact = ["compact", "--db", "db", "--wait", "--url", node.url()];
     tools::run(&mut sandbox.command(&compact));
@@ -105,22 +105,22 @@ fn listed_files_give_the_answers_of_the_node() {
         ];
         let list = [&list[..], &["--url", node.url()]].concat();
         let listed = sandbox.command(&list).output().expect("it runs");
-        let told = String::from_utf8_lossy(&listed.stderr);
-        assert!(listed.status.success(), "{told}");
+        let stderr = String::from_utf8_lossy(&listed.stderr);
+        assert!(listed.status.success(), "{stderr}");
         // Later points must be queried from the node.
-        assert!(told.contains("2020-09-14T13:26:40"), "{told}");
+        assert!(stderr.contains("2020-09-14T13:26:40"), "{stderr}");
         let text = String::from_utf8_lossy(&listed.stdout);
         let sum = "print(len(r), round(r['f'].sum()), r['i'].sum())";
         let program = format!("text = {text:?}\n{reader}\n{sum}");
-        let found = tools::run(Command::new(&python).args(["-c", &program]));
-        let until = "SELECT count(f), sum(f), sum(i) FROM m WHERE time < 1600090000000000000";
-        let rows = client.rows("db", until);
+        let actual = tools::run(Command::new(&python).args(["-c", &program]));
+        let query = "SELECT count(f), sum(f), sum(i) FROM m WHERE time < 1600090000000000000";
+        let rows = client.rows("db", query);
         let [_, count, floats, integers] = rows[0].as_slice() else {
             panic!("{rows:?}");
         };
         let floats = floats.as_f64().expect("a number").round();
         assert_eq!(
-            found.trim(),
+            actual.trim(),
             format!("{count} {floats} {integers}"),
             "{format}"
         );
@@ -130,7 +130,7 @@ fn listed_files_give_the_answers_of_the_node() {
 /// The bounds lie half a microsecond from points, where an engine that rounds would select others. The directory has a
 /// quote in its name.
 #[test]
-fn statement_of_files_selects_exactly_the_time_range_in_every_engine() {
+fn files_statement_selects_exact_time_range_in_all_engines() {
     let copy = copy::ExportedNode::start();
     let start_us = 1_600_000_000_000_000_i64;
     let times: Vec<i64> = (0..200).map(|ms| start_us + ms * 1000).collect();
@@ -159,15 +159,15 @@ fn statement_of_files_selects_exactly_the_time_range_in_every_engine() {
             statement = format!("({statement}){}", spark_time_conversion());
         }
         let rows = engine.query(&statement);
-        let found: Vec<_> = rows.iter().filter_map(|row| row["time"].as_i64()).collect();
+        let actual: Vec<_> = rows.iter().filter_map(|row| row["time"].as_i64()).collect();
         let expected = [&times[..], &[start_us + 999_999]].concat();
-        assert_eq!(found, expected, "{statement}");
+        assert_eq!(actual, expected, "{statement}");
     }
 }
 
 /// The files of the two days differ in their tags.
 #[test]
-fn statement_of_files_ends_exactly_and_has_one_value_for_missing_tags() {
+fn files_statement_has_exact_end_and_uniform_missing_tags() {
     let copy = copy::ExportedNode::start();
     copy.write("m v=1", copy::JANUARY);
     copy.write("m,t.\"`=a v=2", copy::FEBRUARY - 1);
@@ -204,38 +204,38 @@ fn statement_of_files_ends_exactly_and_has_one_value_for_missing_tags() {
     let program =
         format!("import polars as pl\nprint(({expression}).collect().sort('time')['u'].to_list())");
     let python = tools::python(tools::DUCKDB_ENVIRONMENTS[0]).expect("a Python with polars");
-    let found = tools::run(Command::new(python).args(["-Wignore", "-c", &program]));
-    assert_eq!(found, "['', '', 'b']\n");
+    let actual = tools::run(Command::new(python).args(["-Wignore", "-c", &program]));
+    assert_eq!(actual, "['', '', 'b']\n");
 
-    let refused = files("cased", "duckdb").output().expect("it runs");
-    assert_eq!(refused.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("Temp and temp"));
+    let rejected = files("cased", "duckdb").output().expect("it runs");
+    assert_eq!(rejected.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&rejected.stderr).contains("Temp and temp"));
 }
 
 /// Repeats `hyperbytedb export --parquet` to the same location, which DuckDB reads as one table.
 #[test]
-fn a_copy_in_parquet_follows_the_node() {
+fn repeated_parquet_export_tracks_node() {
     let python = match tools::python(tools::DUCKDB_ENVIRONMENTS[0]) {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("reading a copy in Parquet", &reason),
     };
-    let (sandbox, node) = with_a_deleted_host();
+    let (sandbox, node) = node_with_deleted_host();
     let client = node.client();
-    let place = sandbox.path().join("copy").display().to_string();
+    let destination = sandbox.path().join("copy").display().to_string();
     let export = [
         "export",
         "--parquet",
         "--db",
         "db",
         "--to",
-        &place,
+        &destination,
         "--url",
         node.url(),
     ];
     let export = || tools::run(&mut sandbox.command(&export));
     let read = format!(
         "import duckdb\n\
-         files = '{place}/*/*/*/*/*.parquet'\n\
+         files = '{destination}/*/*/*/*/*.parquet'\n\
          q = 'SELECT epoch(date::TIMESTAMP)::BIGINT, count(f), sum(i)::BIGINT FROM read_parquet(?) \
               WHERE measurement = ? GROUP BY 1 ORDER BY 1'\n\
          for row in duckdb.execute(q, [files, 'm']).fetchall(): print(*row)"

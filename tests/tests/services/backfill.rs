@@ -5,13 +5,13 @@ mod changes;
 
 use std::time::Duration;
 
-use process_tests::answers::{nearly_equal, same};
 use process_tests::client::encode;
+use process_tests::compare::{json_equal, nearly_equal};
 use process_tests::{Client, Cluster, InfluxDb, Sandbox, wait};
 use serde_json::Value;
 
 /// The time limit for a backfill of a test.
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 const SECOND: i64 = 1_000_000_000;
 const MINUTE: i64 = 60 * SECOND;
@@ -25,17 +25,17 @@ fn sandbox() -> Sandbox {
 }
 
 /// The state of a backfill by the names of its columns.
-fn told(client: &Client, query: &str) -> Value {
-    let answer = client.query("", "SHOW BACKFILLS");
-    let series = answer["results"][0]["series"].as_array().cloned();
+fn backfill_status(client: &Client, query: &str) -> Value {
+    let response = client.query("", "SHOW BACKFILLS");
+    let series = response["results"][0]["series"].as_array().cloned();
     for table in series.into_iter().flatten() {
         let columns = table["columns"].as_array().cloned().unwrap_or_default();
         for row in table["values"].as_array().into_iter().flatten() {
             if row[0] == query {
                 let cells = columns.iter().enumerate();
-                let cells = cells.map(|(at, name)| {
+                let cells = cells.map(|(index, name)| {
                     let name = name.as_str().unwrap_or_default().to_string();
-                    (name, row[at].clone())
+                    (name, row[index].clone())
                 });
                 return Value::Object(cells.collect());
             }
@@ -46,11 +46,11 @@ fn told(client: &Client, query: &str) -> Value {
 
 fn wait_for(client: &Client, query: &str, state: &str) -> Value {
     let mut last = Value::Null;
-    let found = wait::within(LIMIT, || {
-        last = told(client, query);
+    let status = wait::within(TIMEOUT, || {
+        last = backfill_status(client, query);
         (last["state"] == state).then(|| last.clone())
     });
-    found.unwrap_or_else(|| panic!("{query} is not {state}: {last}"))
+    status.unwrap_or_else(|| panic!("{query} is not {state}: {last}"))
 }
 
 /// Points of three hosts every ten minutes for two days, a gap of 400 days, and one more day. Only host a has the field
@@ -64,8 +64,8 @@ fn points() -> String {
                 continue;
             }
             let value = (step * factor) % 41;
-            let more = if host == "a" { ",w=2" } else { "" };
-            lines.push(format!("cpu,host={host} v={value}{more} {time}"));
+            let extra_field = if host == "a" { ",w=2" } else { "" };
+            lines.push(format!("cpu,host={host} v={value}{extra_field} {time}"));
             lines.push(format!("mem,host={host} free={value}i {time}"));
         }
     }
@@ -142,11 +142,16 @@ const CASES: &[Case] = &[
 ];
 
 /// All computed points, by series.
-fn targets(client: &Client) -> Value {
+fn target_series(client: &Client) -> Value {
     let statement = "SELECT * FROM db.autogen./^[^cm]/, db.two./.*/, other.autogen./.*/ GROUP BY *";
     let mut series = client.query("db", statement)["results"][0]["series"].take();
     if let Some(series) = series.as_array_mut() {
-        series.sort_by_key(|one| format!("{} {} {}", one["name"], one["tags"], one["columns"]));
+        series.sort_by_key(|series| {
+            format!(
+                "{} {} {}",
+                series["name"], series["tags"], series["columns"]
+            )
+        });
     }
     series
 }
@@ -173,7 +178,7 @@ fn run_all(client: &Client, case: &Case) {
 }
 
 #[test]
-fn a_backfill_writes_what_the_runs_of_influxdb_would_have() {
+fn backfill_matches_influxdb_runs() {
     let influxdb = InfluxDb::start().expect("InfluxDB");
     let sandbox = sandbox();
     let node = sandbox.start();
@@ -192,55 +197,61 @@ fn a_backfill_writes_what_the_runs_of_influxdb_would_have() {
         ));
     }
     for number in 0..CASES.len() {
-        let told = wait_for(client, &format!("q{number}"), "finished");
+        let status = wait_for(client, &format!("q{number}"), "finished");
         assert_eq!(
-            (&told["percent"], &told["error"]),
+            (&status["percent"], &status["error"]),
             (&100.into(), &Value::Null)
         );
     }
-    let (theirs, ours) = (targets(influxdb.client()), targets(client));
-    let differing = |one: &Value| {
-        let mut ours = ours.as_array().into_iter().flatten();
-        let ours = ours.find(|other| other["name"] == one["name"] && other["tags"] == one["tags"]);
-        !ours.is_some_and(|other| same(one, other, nearly_equal))
+    let (expected, actual) = (target_series(influxdb.client()), target_series(client));
+    let differing = |series: &Value| {
+        let mut candidates = actual.as_array().into_iter().flatten();
+        let candidates = candidates
+            .find(|other| other["name"] == series["name"] && other["tags"] == series["tags"]);
+        !candidates.is_some_and(|other| json_equal(series, other, nearly_equal))
     };
-    let differing = theirs
+    let differing = expected
         .as_array()
         .into_iter()
         .flatten()
-        .find(|one| differing(one));
-    assert_eq!(differing, None, "{ours}");
+        .find(|series| differing(series));
+    assert_eq!(differing, None, "{actual}");
     assert_eq!(
-        theirs.as_array().map(Vec::len),
-        ours.as_array().map(Vec::len)
+        expected.as_array().map(Vec::len),
+        actual.as_array().map(Vec::len)
     );
 
     client.run("BACKFILL CONTINUOUS QUERY q4 ON db");
     wait_for(client, "q4", "finished");
-    assert_eq!(targets(client), ours, "a repetition changes nothing");
+    assert_eq!(
+        target_series(client),
+        actual,
+        "a repetition changes nothing"
+    );
 }
 
 /// One point a minute.
-fn minutes(count: i64) -> String {
-    let lines = (0..count).map(|at| format!("m v={},w=1 {}", at % 97, START + at * MINUTE));
+fn minutely_points(count: i64) -> String {
+    let lines =
+        (0..count).map(|index| format!("m v={},w=1 {}", index % 97, START + index * MINUTE));
     lines.collect::<Vec<_>>().join("\n")
 }
 
 /// Filled with numbers, each minute is computed by itself, which takes a while.
-const MINUTELY: &str = "CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT max(v) AS v, sum(w) AS w INTO d.autogen.o FROM d.autogen.m GROUP BY time(1m) fill(7) END";
+const MINUTELY_CQ: &str = "CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT max(v) AS v, sum(w) AS w INTO d.autogen.o FROM d.autogen.m GROUP BY time(1m) fill(7) END";
 
 /// Waits until a part is computed.
-fn wait_for_a_part(client: &Client) -> String {
-    wait::until("it has begun", LIMIT, || {
-        let told = told(client, "q");
-        assert_ne!(told["state"], "finished", "too early for the test");
-        let computed = told["computed_until"].as_str()?.to_string();
-        (told["from"].as_str()? < computed.as_str()).then_some(computed)
+fn wait_for_progress(client: &Client) -> String {
+    wait::until("it has begun", TIMEOUT, || {
+        let status = backfill_status(client, "q");
+        assert_ne!(status["state"], "finished", "too early for the test");
+        let computed = status["computed_until"].as_str()?.to_string();
+        (status["from"].as_str()? < computed.as_str()).then_some(computed)
     })
 }
 
 #[test]
-fn months_and_years_are_computed_whole() {
+fn calendar_intervals_are_backfilled_completely() {
     let sandbox = sandbox();
     let node = sandbox.start();
     let client = node.client();
@@ -260,20 +271,20 @@ fn months_and_years_are_computed_whole() {
 }
 
 #[test]
-fn a_backfill_goes_on_after_a_kill() {
+fn backfill_resumes_after_kill() {
     let count = 20_000;
     let sandbox = sandbox();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
-    node.client().write("d", &minutes(count));
-    node.client().run(MINUTELY);
-    let computed = wait_for_a_part(node.client());
+    node.client().write("d", &minutely_points(count));
+    node.client().run(MINUTELY_CQ);
+    let computed = wait_for_progress(node.client());
     node.kill();
     let node = sandbox.start();
     let client = node.client();
-    let told = told(client, "q");
-    let later = told["computed_until"].as_str().unwrap_or_default();
-    assert!(later >= computed.as_str(), "{told} begins anew");
+    let status = backfill_status(client, "q");
+    let later = status["computed_until"].as_str().unwrap_or_default();
+    assert!(later >= computed.as_str(), "{status} begins anew");
     wait_for(client, "q", "finished");
     let raw = client.rows("d", "SELECT v, w FROM m");
     assert_eq!(raw.len() as i64, count);
@@ -281,48 +292,50 @@ fn a_backfill_goes_on_after_a_kill() {
 }
 
 #[test]
-fn another_node_goes_on_with_a_backfill() {
+fn backfill_fails_over_to_other_node() {
     let count = 20_000;
     let mut cluster = Cluster::new(3);
     cluster.set("continuous_queries", "run_interval", "\"100ms\"");
-    let mut cluster = cluster.started();
+    let mut cluster = cluster.start_all();
     cluster.create_database("d");
-    cluster.client(1).write("d", &minutes(count));
-    let values = |answer: &Value| answer["results"][0]["series"][0]["values"].clone();
+    cluster.client(1).write("d", &minutely_points(count));
+    let values = |response: &Value| response["results"][0]["series"][0]["values"].clone();
     let is_complete =
-        |answer: &Value| values(answer).as_array().map(Vec::len) == Some(count as usize);
-    cluster.wait_alike("d", "SELECT v, w FROM m", is_complete);
-    cluster.client(2).run(MINUTELY);
+        |response: &Value| values(response).as_array().map(Vec::len) == Some(count as usize);
+    cluster.wait_converged("d", "SELECT v, w FROM m", is_complete);
+    cluster.client(2).run(MINUTELY_CQ);
     let first = cluster.leader();
-    let computed = wait_for_a_part(cluster.client(first));
+    let computed = wait_for_progress(cluster.client(first));
     cluster.nodes[first].kill();
     let other = (first + 1) % 3;
-    let told = wait_for(cluster.client(other), "q", "finished");
-    let points = told["points_written"].as_i64();
-    assert!(points >= Some(count), "{told} after {computed}");
+    let status = wait_for(cluster.client(other), "q", "finished");
+    let points = status["points_written"].as_i64();
+    assert!(points >= Some(count), "{status} after {computed}");
     cluster.nodes[first].start();
     let raw = Value::from(cluster.client(other).rows("d", "SELECT v, w FROM m"));
-    cluster.wait_alike("d", "SELECT v, w FROM o", |answer| values(answer) == raw);
+    cluster.wait_converged("d", "SELECT v, w FROM o", |response| {
+        values(response) == raw
+    });
 }
 
 #[test]
-fn a_query_waits_for_what_it_reads() {
+fn backfill_waits_for_backfill_of_its_source() {
     let sandbox = sandbox();
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    client.write("d", &minutes(20_000));
-    client.run(MINUTELY);
+    client.write("d", &minutely_points(20_000));
+    client.run(MINUTELY_CQ);
     client.run("CREATE CONTINUOUS QUERY days ON d BACKFILL BEGIN SELECT sum(w) AS w INTO d.autogen.days FROM d.autogen.o GROUP BY time(1d) END");
-    wait_for_a_part(client);
-    assert_eq!(told(client, "days")["state"], "waiting");
+    wait_for_progress(client);
+    assert_eq!(backfill_status(client, "days")["state"], "waiting");
     wait_for(client, "days", "finished");
-    assert_eq!(told(client, "q")["state"], "finished");
+    assert_eq!(backfill_status(client, "q")["state"], "finished");
     assert_eq!(client.rows("d", "SELECT sum(w) FROM days")[0][1], 20_000);
 }
 
 #[test]
-fn what_the_target_would_not_keep_is_left_out() {
+fn backfill_skips_intervals_beyond_target_retention() {
     let sandbox = sandbox();
     let node = sandbox.start();
     let client = node.client();
@@ -332,56 +345,59 @@ fn what_the_target_would_not_keep_is_left_out() {
     let lines = (0..240).map(|hours| format!("m v=1 {}", now - hours * HOUR));
     client.write("d", &lines.collect::<Vec<_>>().join("\n"));
     client.run("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT count(v) INTO d.short.o FROM d.autogen.m GROUP BY time(1h) END");
-    let told = wait_for(client, "q", "finished");
-    assert_eq!(told["error"], Value::Null);
+    let status = wait_for(client, "q", "finished");
+    assert_eq!(status["error"], Value::Null);
     let rows = client.rows("d", "SELECT count FROM d.short.o");
     assert!((46..=49).contains(&rows.len()), "{rows:?}");
 }
 
 #[test]
-fn a_backfill_can_be_cancelled_and_ends_with_its_query() {
+fn backfill_can_be_cancelled_and_ends_with_dropped_query() {
     let sandbox = sandbox();
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    client.write("d", &minutes(20_000));
-    client.run(MINUTELY);
-    wait_for_a_part(client);
+    client.write("d", &minutely_points(20_000));
+    client.run(MINUTELY_CQ);
+    wait_for_progress(client);
     let error = |statement: &str| {
-        let answer = client.try_query("d", statement).expect("a reply").json();
-        let error = answer["results"][0]["error"].as_str();
+        let response = client.try_query("d", statement).expect("a reply").json();
+        let error = response["results"][0]["error"].as_str();
         error.unwrap_or_default().to_string()
     };
-    let again = error("BACKFILL CONTINUOUS QUERY q ON d");
-    assert!(again.contains("KILL BACKFILL cancels it"), "{again}");
+    let duplicate_error = error("BACKFILL CONTINUOUS QUERY q ON d");
+    assert!(
+        duplicate_error.contains("KILL BACKFILL cancels it"),
+        "{duplicate_error}"
+    );
     client.run("KILL BACKFILL q ON d");
-    assert_eq!(told(client, "q")["state"], "cancelled");
+    assert_eq!(backfill_status(client, "q")["state"], "cancelled");
     let not_running = error("KILL BACKFILL q ON d");
     assert!(not_running.contains("no backfill"), "{not_running}");
     // The same statement again does not compute the past again.
-    client.run(MINUTELY);
-    assert_eq!(told(client, "q")["state"], "cancelled");
+    client.run(MINUTELY_CQ);
+    assert_eq!(backfill_status(client, "q")["state"], "cancelled");
 
     client.run(&format!(
         "BACKFILL CONTINUOUS QUERY q ON d WHERE time >= {} AND time < {}",
         START + 19_000 * MINUTE + 1,
         START + 19_010 * MINUTE + 1
     ));
-    let part = wait_for(client, "q", "finished");
+    let partial = wait_for(client, "q", "finished");
     assert_eq!(
-        (&part["points_written"], &part["percent"]),
+        (&partial["points_written"], &partial["percent"]),
         (&11.into(), &100.into())
     );
 
     client.run("BACKFILL CONTINUOUS QUERY q ON d");
-    wait_for_a_part(client);
+    wait_for_progress(client);
     client.run("DROP CONTINUOUS QUERY q ON d");
-    assert_eq!(told(client, "q"), Value::Null);
+    assert_eq!(backfill_status(client, "q"), Value::Null);
     // Both workers go on.
     client.run("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT count(v) INTO d.autogen.n FROM d.autogen.m GROUP BY time(1d) END");
     wait_for(client, "q", "finished");
     let days = client.rows("d", "SELECT sum(count) FROM n");
     assert_eq!(days[0][1], 20_000);
     client.run("BACKFILL CONTINUOUS QUERY q ON d; DROP DATABASE d");
-    assert_eq!(told(client, "q"), Value::Null);
+    assert_eq!(backfill_status(client, "q"), Value::Null);
 }

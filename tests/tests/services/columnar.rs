@@ -6,8 +6,9 @@ use std::process::Command;
 use process_tests::{Client, Sandbox, tools};
 
 /// The example program for a language in the documentation.
-fn shown(language: &str) -> String {
-    let text = fs::read_to_string(process_tests::beside("../docs/columnar-msgpack.md")).unwrap();
+fn example_program(language: &str) -> String {
+    let text =
+        fs::read_to_string(process_tests::tests_path("../docs/columnar-msgpack.md")).unwrap();
     let (_, rest) = text.split_once(&format!("```{language}\n")).unwrap();
     rest.split_once("\n```").unwrap().0.to_string()
 }
@@ -19,7 +20,7 @@ fn count(client: &Client, host: &str) -> u64 {
 }
 
 #[test]
-fn the_programs_of_the_documentation_write_their_points() {
+fn documented_examples_write_points() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -27,10 +28,10 @@ fn the_programs_of_the_documentation_write_their_points() {
     match tools::python(&["msgpack==1.1.1", "numpy==2.2.6"]) {
         Err(reason) => tools::cannot_run("the example in Python", &reason),
         Ok(python) => {
-            let place = sandbox.path().join("example.py");
-            fs::write(&place, shown("python")).unwrap();
+            let path = sandbox.path().join("example.py");
+            fs::write(&path, example_program("python")).unwrap();
             let mut command = Command::new(python);
-            let printed = tools::run(command.arg(place).env("HYPERBYTEDB_URL", node.url()));
+            let printed = tools::run(command.arg(path).env("HYPERBYTEDB_URL", node.url()));
             assert_eq!(printed.trim(), "204");
             assert_eq!((count(client, "a"), count(client, "b")), (50_000, 50_000));
         }
@@ -39,11 +40,11 @@ fn the_programs_of_the_documentation_write_their_points() {
         Err(reason) => tools::cannot_run("the example in JavaScript", &reason),
         Ok(home) => {
             // Node.js looks for modules in the directories above the file.
-            let place = home.join(format!("example-{}.mjs", std::process::id()));
-            fs::write(&place, shown("javascript")).unwrap();
+            let path = home.join(format!("example-{}.mjs", std::process::id()));
+            fs::write(&path, example_program("javascript")).unwrap();
             let mut command = Command::new("node");
-            let printed = tools::run(command.arg(&place).env("HYPERBYTEDB_URL", node.url()));
-            fs::remove_file(place).unwrap();
+            let printed = tools::run(command.arg(&path).env("HYPERBYTEDB_URL", node.url()));
+            fs::remove_file(path).unwrap();
             assert_eq!(printed.trim(), "204");
             assert_eq!(count(client, "c"), 1000);
         }
@@ -51,12 +52,12 @@ fn the_programs_of_the_documentation_write_their_points() {
 }
 
 #[test]
-fn broken_bodies_are_told_in_json_and_the_node_goes_on() {
+fn malformed_bodies_return_json_errors() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE demo");
-    let kind = [("Content-Type", "application/x-msgpack")];
+    let headers = [("Content-Type", "application/x-msgpack")];
     let unequal = b"\x83\xabmeasurement\xa1m\xa6fields\x81\xa1v\x92\x01\x02\xaatimestamps\x91\x01";
     let no_field = b"\x82\xabmeasurement\xa1m\xa6fields\x80";
     for body in [
@@ -70,7 +71,9 @@ fn broken_bodies_are_told_in_json_and_the_node_goes_on() {
         no_field,
         b"cpu v=1",
     ] {
-        let reply = client.send("POST", "/write?db=demo", &kind, body).unwrap();
+        let reply = client
+            .send("POST", "/write?db=demo", &headers, body)
+            .unwrap();
         assert_eq!(reply.status, 400, "{body:x?}: {}", reply.text());
         let error = reply.json()["error"].as_str().unwrap().to_string();
         assert!(
@@ -80,7 +83,7 @@ fn broken_bodies_are_told_in_json_and_the_node_goes_on() {
     }
     let good = b"\x82\xabmeasurement\xa1m\xa6fields\x81\xa1v\x91\x07";
     let reply = client
-        .send("POST", "/write?db=demo", &kind, &good[..])
+        .send("POST", "/write?db=demo", &headers, &good[..])
         .unwrap();
     assert_eq!(reply.status, 204, "{}", reply.text());
     assert_eq!(client.rows("demo", "SELECT v FROM m")[0][1], 7);

@@ -4,27 +4,30 @@ mod web_access;
 
 use std::process::Command;
 
-use process_tests::{Sandbox, beside, tools};
+use process_tests::{Sandbox, tests_path, tools};
 
 /// Runs a program in the console's folder.
 fn run(program: &str, arguments: &[&str]) {
-    let found = tools::program(program, program).expect("a program");
-    let mut command = Command::new(found);
-    command.current_dir(beside("../console")).args(arguments);
+    let path = tools::program(program, program).expect("a program");
+    let mut command = Command::new(path);
+    command
+        .current_dir(tests_path("../console"))
+        .args(arguments);
     let output = command.output().expect("it runs");
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
+    let output_text =
+        String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{output_text}");
 }
 
 #[test]
-fn the_page_works_in_a_browser() {
+fn console_works_in_browser() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     run("node", &["tests/browser.mjs", node.url()]);
 }
 
 #[test]
-fn users_sign_in() {
+fn console_login_works() {
     let sandbox = Sandbox::new().with("auth", "enabled", "true");
     let node = sandbox.start();
     node.client()
@@ -34,16 +37,16 @@ fn users_sign_in() {
 }
 
 #[test]
-fn the_sources_are_checked_and_small() {
+fn console_sources_pass_checks_and_unit_tests() {
     run("npm", &["run", "--silent", "check"]);
     run("npm", &["test", "--silent"]);
 }
 
 #[test]
-fn browsers_are_sent_to_the_page_and_others_are_not() {
+fn console_is_served_with_etag_unless_disabled() {
     let sandbox = Sandbox::new().with("console", "enabled", "false");
-    let off = sandbox.start();
-    assert_eq!(off.client().get("/console/").status, 404);
+    let disabled = sandbox.start();
+    assert_eq!(disabled.client().get("/console/").status, 404);
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     assert_eq!(node.client().get("/").status, 404);
@@ -51,10 +54,10 @@ fn browsers_are_sent_to_the_page_and_others_are_not() {
     assert_eq!(page.status, 200);
     assert!(page.text().contains("Content-Security-Policy"));
     assert_eq!(page.header("Cache-Control"), "no-cache");
-    let known = [("If-None-Match", page.header("ETag"))];
-    let again = node
+    let conditional = [("If-None-Match", page.header("ETag"))];
+    let revalidation = node
         .client()
-        .send("GET", "/console/", &known, ())
+        .send("GET", "/console/", &conditional, ())
         .expect("an answer");
-    assert_eq!(again.status, 304);
+    assert_eq!(revalidation.status, 304);
 }

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use process_tests::answers::{nearly_equal, same};
-use process_tests::clock::Clock;
+use process_tests::clock::FakeClock;
+use process_tests::compare::{json_equal, nearly_equal};
 use process_tests::{Client, Cluster, InfluxDb, Sandbox, setting, wait};
 use serde_json::Value;
 
 /// The time limit for work that is due.
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// `CREATE CONTINUOUS QUERY` statements without their names. `Ns` stands for N units of time. They cover basic queries,
 /// `EVERY` shorter than, equal to and longer than the interval, `FOR`, both together, offsets, time zones,
@@ -86,13 +86,15 @@ fn points(from: Duration, seconds: u64) -> String {
 }
 
 /// All computed points, by series.
-fn targets(client: &Client) -> Value {
+fn target_series(client: &Client) -> Value {
     let statement =
         "SELECT * FROM db.autogen./^[^cm]|^chain/, db.two./.*/, other.autogen./.*/ GROUP BY *";
-    let mut answer = client.query("db", statement);
-    let mut series = answer["results"][0]["series"].take();
+    let mut response = client.query("db", statement);
+    let mut series = response["results"][0]["series"].take();
     if let Some(series) = series.as_array_mut() {
-        series.sort_by_key(|one| format!("{} {} {}", one["name"], one["tags"], one["columns"]));
+        series.sort_by_key(|entry| {
+            format!("{} {} {}", entry["name"], entry["tags"], entry["columns"])
+        });
     }
     series
 }
@@ -100,8 +102,8 @@ fn targets(client: &Client) -> Value {
 /// Points are written in advance, so that both servers find all of them when an interval ends. `CQ_SECONDS=120` extends
 /// the test and doubles the intervals.
 #[test]
-fn targets_are_those_of_influxdb_over_a_kill() {
-    let seconds = setting::number("CQ_SECONDS", 8);
+fn results_match_influxdb_across_kill() {
+    let seconds = setting::env_number("CQ_SECONDS", 8);
     let unit = if seconds < 60 { 1 } else { 2 };
     let influxdb = InfluxDb::start().expect("InfluxDB");
     let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"1s\"");
@@ -114,26 +116,29 @@ fn targets_are_those_of_influxdb_over_a_kill() {
     let points = points(from, seconds);
     influxdb.client().write("db", &points);
     node.client().write("db", &points);
-    let pass = |time: Duration| {
-        let limit = time.saturating_sub(now()) + LIMIT;
-        wait::until("the time passes", limit, || (now() >= time).then_some(()));
+    let wait_until_time = |time: Duration| {
+        let timeout = time.saturating_sub(now()) + TIMEOUT;
+        wait::until("the time passes", timeout, || (now() >= time).then_some(()));
     };
-    pass(from + Duration::from_secs(seconds / 3));
+    wait_until_time(from + Duration::from_secs(seconds / 3));
     node.kill();
     // At least three intervals.
-    pass(from + Duration::from_secs(seconds / 3 + 4 * unit));
+    wait_until_time(from + Duration::from_secs(seconds / 3 + 4 * unit));
     let node = sandbox.start();
     // The query with the longest range still computes the last points for nine units after them.
-    pass(until + Duration::from_secs(9 * unit));
+    wait_until_time(until + Duration::from_secs(9 * unit));
     let mut both = (Value::Null, Value::Null);
-    let alike = wait::within(LIMIT, || {
-        both = (targets(influxdb.client()), targets(node.client()));
-        same(&both.0, &both.1, nearly_equal).then_some(())
+    let matched = wait::within(TIMEOUT, || {
+        both = (
+            target_series(influxdb.client()),
+            target_series(node.client()),
+        );
+        json_equal(&both.0, &both.1, nearly_equal).then_some(())
     });
-    let (theirs, ours) = both;
+    let (expected, actual) = both;
     let count = |series: &Value| series.as_array().map_or(0, Vec::len);
-    assert!(count(&theirs) >= DEFINITIONS.len(), "{theirs:#}");
-    assert!(alike.is_some(), "{}", differences(&theirs, &ours));
+    assert!(count(&expected) >= DEFINITIONS.len(), "{expected:#}");
+    assert!(matched.is_some(), "{}", differences(&expected, &actual));
     let counted = node.client().rows("db", "SELECT sum(count) FROM by_host");
     assert_eq!(
         counted[0][1],
@@ -142,39 +147,47 @@ fn targets_are_those_of_influxdb_over_a_kill() {
     );
 }
 
-fn differences(theirs: &Value, ours: &Value) -> String {
+fn differences(expected: &Value, actual: &Value) -> String {
     let list = |series: &Value| series.as_array().cloned().unwrap_or_default();
-    let (theirs, ours) = (list(theirs), list(ours));
-    let names = |one: &Value| format!("{} {}", one["name"], one["tags"]);
+    let (expected, actual) = (list(expected), list(actual));
+    let series_key = |entry: &Value| format!("{} {}", entry["name"], entry["tags"]);
     let mut out = Vec::new();
-    for one in &theirs {
-        match ours.iter().find(|other| names(other) == names(one)) {
-            Some(other) if same(one, other, nearly_equal) => {}
-            other => out.push(format!("InfluxDB {one}\nwe       {other:?}")),
+    for entry in &expected {
+        match actual
+            .iter()
+            .find(|other| series_key(other) == series_key(entry))
+        {
+            Some(other) if json_equal(entry, other, nearly_equal) => {}
+            other => out.push(format!("InfluxDB {entry}\nwe       {other:?}")),
         }
     }
-    let is_ours = |one: &&Value| !theirs.iter().any(|other| names(other) == names(one));
+    let is_unexpected = |entry: &&Value| {
+        !expected
+            .iter()
+            .any(|other| series_key(other) == series_key(entry))
+    };
     out.extend(
-        ours.iter()
-            .filter(is_ours)
-            .map(|one| format!("only we  {one}")),
+        actual
+            .iter()
+            .filter(is_unexpected)
+            .map(|entry| format!("only we  {entry}")),
     );
     out.join("\n")
 }
 
 /// The state of a query as listed by the node.
-fn told(client: &Client, name: &str) -> Value {
-    let answer = client.get("/api/v1/continuous_queries").json();
-    let queries = answer["continuous_queries"].as_array().cloned();
-    let found = queries
+fn query_status(client: &Client, name: &str) -> Value {
+    let response = client.get("/api/v1/continuous_queries").json();
+    let queries = response["continuous_queries"].as_array().cloned();
+    let entry = queries
         .into_iter()
         .flatten()
         .find(|query| query["name"] == name);
-    found.unwrap_or_else(|| panic!("{name} is not in {answer}"))
+    entry.unwrap_or_else(|| panic!("{name} is not in {response}"))
 }
 
 #[test]
-fn a_query_that_fails_says_why_and_misses_nothing_once_it_can_run() {
+fn failing_query_reports_error_and_catches_up() {
     let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
     let node = sandbox.start();
     let client = node.client();
@@ -186,41 +199,41 @@ fn a_query_that_fails_says_why_and_misses_nothing_once_it_can_run() {
     }
     client.run("DROP RETENTION POLICY sums ON db");
     let from = Duration::from_secs(now().as_secs() + 1);
-    let lines = (0..3000).map(|at| {
-        let time = from + Duration::from_millis(at);
+    let lines = (0..3000).map(|index| {
+        let time = from + Duration::from_millis(index);
         format!("m v=1 {}", time.as_nanos())
     });
     client.write("db", &lines.collect::<Vec<_>>().join("\n"));
-    let failed = wait::until("it fails", LIMIT, || {
-        let told = told(client, "bad");
-        (told["failures"].as_u64() > Some(0)).then_some(told)
+    let failed = wait::until("it fails", TIMEOUT, || {
+        let status = query_status(client, "bad");
+        (status["failures"].as_u64() > Some(0)).then_some(status)
     });
     assert_eq!(failed["state"], "failing");
     let error = failed["last_error"].as_str().unwrap_or_default();
     assert!(error.contains("retention policy not found"), "{failed}");
-    let counted = |client: &Client, target: &str| {
+    let total_count = |client: &Client, target: &str| {
         let rows = client.rows("db", &format!("SELECT sum(count) FROM db.{target}"));
         rows.first().and_then(|row| row[1].as_u64())
     };
-    wait::until("the other one goes on", LIMIT, || {
-        (counted(client, "autogen.good") == Some(3000)).then_some(())
+    wait::until("the other one goes on", TIMEOUT, || {
+        (total_count(client, "autogen.good") == Some(3000)).then_some(())
     });
     client.run("CREATE RETENTION POLICY sums ON db DURATION 2d REPLICATION 1");
     // The next attempt would be due in ten seconds, but a restart does not wait for it.
     node.kill();
     let node = sandbox.start();
-    wait::until("nothing is missing", LIMIT, || {
-        (counted(node.client(), "sums.bad") == Some(3000)).then_some(())
+    wait::until("nothing is missing", TIMEOUT, || {
+        (total_count(node.client(), "sums.bad") == Some(3000)).then_some(())
     });
-    let told = told(node.client(), "bad");
+    let status = query_status(node.client(), "bad");
     assert_eq!(
-        (&told["failures"], &told["last_error"]),
+        (&status["failures"], &status["last_error"]),
         (&0.into(), &Value::Null)
     );
 }
 
 #[test]
-fn points_that_are_refused_do_not_hold_up_the_others() {
+fn rejected_points_do_not_block_others() {
     let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
     let node = sandbox.start();
     let client = node.client();
@@ -231,43 +244,48 @@ fn points_that_are_refused_do_not_hold_up_the_others() {
     assert_eq!(written.expect("a reply").status, 204);
     client.write("db", &format!("a v=1 {time}\nb v=2 {time}"));
     client.run("CREATE CONTINUOUS QUERY q ON db BEGIN SELECT sum(v) INTO db.sums.:MEASUREMENT FROM db.autogen./^(a|b)$/ GROUP BY time(1s) END");
-    let told = wait::until("it runs", LIMIT, || {
-        let told = told(client, "q");
-        let error = told["last_error"].as_str().unwrap_or_default();
-        error.contains("field type conflict").then_some(told)
+    let status = wait::until("it runs", TIMEOUT, || {
+        let status = query_status(client, "q");
+        let error = status["last_error"].as_str().unwrap_or_default();
+        error.contains("field type conflict").then_some(status)
     });
-    assert_eq!(told["failures"], 0, "another try would not help: {told}");
+    assert_eq!(
+        status["failures"], 0,
+        "another try would not help: {status}"
+    );
     let rows = client.rows("db", "SELECT sum FROM db.sums.b");
     assert_eq!(rows, [[time.into(), Value::from(2)]]);
 }
 
 #[test]
-fn a_slow_query_delays_no_other() {
+fn slow_query_does_not_delay_others() {
     let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
     let from = now().as_secs() * 1_000_000_000;
-    let rows = (0..200_000).map(|at| format!("m v={} {}", at % 7 + 1, from + at * 1000));
+    let rows = (0..200_000).map(|index| format!("m v={} {}", index % 7 + 1, from + index * 1000));
     client.write("db", &rows.collect::<Vec<_>>().join("\n"));
-    let seconds = (0..60).map(|at| format!("n v=1 {}", from + at * 1_000_000_000));
+    let seconds = (0..60).map(|index| format!("n v=1 {}", from + index * 1_000_000_000));
     client.write("db", &seconds.collect::<Vec<_>>().join("\n"));
     // A query that computes for several seconds.
-    let terms: Vec<String> = (1000..3000).map(|at| format!("pow(v, 1.{at})")).collect();
+    let terms: Vec<String> = (1000..3000)
+        .map(|index| format!("pow(v, 1.{index})"))
+        .collect();
     let terms = terms.join(" + ");
     client.run(&format!(
         "CREATE CONTINUOUS QUERY slow ON db RESAMPLE EVERY 1s BEGIN SELECT sum(x) INTO db.autogen.slow FROM (SELECT {terms} AS x FROM db.autogen.m) GROUP BY time(1h) END"
     ));
     client.run("CREATE CONTINUOUS QUERY fast ON db BEGIN SELECT count(v) INTO db.autogen.fast FROM db.autogen.n GROUP BY time(1s) END");
-    wait::until("the slow one runs", LIMIT, || {
-        (told(client, "slow")["state"] == "running").then_some(())
+    wait::until("the slow one runs", TIMEOUT, || {
+        (query_status(client, "slow")["state"] == "running").then_some(())
     });
     let computed = || client.rows("db", "SELECT count FROM fast").len();
     let before = computed();
-    wait::until("the other one goes on", LIMIT, || {
+    wait::until("the other one goes on", TIMEOUT, || {
         (computed() >= before + 2).then_some(())
     });
-    let slow = told(client, "slow");
+    let slow = query_status(client, "slow");
     assert_eq!(slow["state"], "running", "{slow}");
     assert_eq!(
         slow["points_written"],
@@ -277,17 +295,17 @@ fn a_slow_query_delays_no_other() {
 }
 
 #[test]
-fn every_node_of_a_cluster_shows_a_failure_and_the_recovery() {
+fn all_nodes_report_failure_and_recovery() {
     let mut cluster = Cluster::new(3);
     cluster.set("continuous_queries", "run_interval", "\"100ms\"");
-    let cluster = cluster.started();
+    let cluster = cluster.start_all();
     let policy = "CREATE RETENTION POLICY raw ON db DURATION 2d REPLICATION 1";
     cluster.create_database("db");
     cluster.client(0).run(policy);
     cluster.client(0).run("CREATE CONTINUOUS QUERY q ON db BEGIN SELECT count(v) INTO o FROM db.raw.m GROUP BY time(1s) END");
-    let all_show = |state: &str, error: Value| {
+    let wait_for_state = |state: &str, error: Value| {
         for node in 0..3 {
-            wait::until(&format!("node {node} shows {state}"), 2 * LIMIT, || {
+            wait::until(&format!("node {node} shows {state}"), 2 * TIMEOUT, || {
                 let list = cluster
                     .client(node)
                     .get("/api/v1/continuous_queries")
@@ -298,18 +316,18 @@ fn every_node_of_a_cluster_shows_a_failure_and_the_recovery() {
         }
     };
     cluster.client(0).run("DROP RETENTION POLICY raw ON db");
-    all_show("failing", "retention policy not found: raw".into());
+    wait_for_state("failing", "retention policy not found: raw".into());
     cluster.client(0).run(policy);
-    all_show("waiting", Value::Null);
+    wait_for_state("waiting", Value::Null);
 }
 
 #[test]
-fn a_run_over_two_field_types_computes_both() {
+fn run_spanning_two_field_types_computes_both() {
     const DAY: u64 = 86_400;
     let mut sandbox = Sandbox::new()
         .with("continuous_queries", "run_interval", "\"100ms\"")
         .with("continuous_queries", "catch_up_max", "\"100d\"");
-    let clock = Clock::of(&mut sandbox);
+    let clock = FakeClock::install(&mut sandbox);
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
@@ -318,8 +336,8 @@ fn a_run_over_two_field_types_computes_both() {
     let (first, second) = (day(2), day(12));
     client.write("db", &format!("m v=1.5 {first}\nm v=\"text\" {second}"));
     clock.set(20 * DAY as i64);
-    wait::until("it runs", LIMIT, || {
-        told(client, "q")["points_written"]
+    wait::until("it runs", TIMEOUT, || {
+        query_status(client, "q")["points_written"]
             .as_u64()
             .filter(|points| *points > 0)
     });

@@ -8,11 +8,11 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use process_tests::client::encode;
-use process_tests::raw::Raw;
+use process_tests::raw::RawConnection;
 use process_tests::{Client, Node, Sandbox, tools, wait};
 use serde_json::json;
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn scrape(node: &Node) -> String {
     let reply = node.client().get("/metrics");
@@ -46,7 +46,7 @@ fn value(text: &str, sample: &str) -> f64 {
 }
 
 /// A bit of every kind of work, including errors.
-fn work(node: &Node) {
+fn generate_activity(node: &Node) {
     let client = node.client();
     client.run("CREATE DATABASE d");
     client.write("d", "cpu,host=a v=1\ncpu,host=b v=2");
@@ -57,20 +57,20 @@ fn work(node: &Node) {
     assert!(failed.text().contains("database not found"));
     let invalid = client.try_query("d", "SELECT").expect("a reply");
     assert_eq!(invalid.status, 400);
-    let mut large = Raw::connect(node.address()).expect("a connection");
+    let mut large = RawConnection::connect(node.address()).expect("a connection");
     large
         .send(b"POST /write?db=d HTTP/1.1\r\nHost: test\r\nExpect: 100-continue\r\nContent-Length: 30000000\r\n\r\n")
         .expect("a request on its way");
-    assert_eq!(large.reply().expect("a reply").status, 413);
+    assert_eq!(large.read_reply().expect("a reply").status, 413);
 }
 
 #[test]
-fn what_is_documented_is_what_is_answered() {
+fn exposed_metrics_match_documentation() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    work(&node);
+    generate_activity(&node);
     let documented: BTreeMap<String, String> =
-        fs::read_to_string(process_tests::beside("../docs/metrics.md"))
+        fs::read_to_string(process_tests::tests_path("../docs/metrics.md"))
             .unwrap()
             .split("## Replicator")
             .next()
@@ -88,8 +88,8 @@ fn what_is_documented_is_what_is_answered() {
     let _first = scrape(&node);
     let text = scrape(&node);
     assert_eq!(families(&text), documented);
-    let refused = "hyperbytedb_http_requests_refused_total{reason=\"body_too_large\"}";
-    assert_eq!(value(&text, refused), 1.0);
+    let rejected = "hyperbytedb_http_requests_refused_total{reason=\"body_too_large\"}";
+    assert_eq!(value(&text, rejected), 1.0);
     assert!(value(&text, "hyperbytedb_http_connections") >= 1.0);
     assert_eq!(value(&text, "hyperbytedb_ingestion_points_total"), 2.0);
     assert_eq!(value(&text, "hyperbytedb_series"), 2.0);
@@ -110,14 +110,14 @@ fn what_is_documented_is_what_is_answered() {
 }
 
 #[test]
-fn promtool_finds_nothing_to_complain_of() {
+fn metrics_pass_promtool_check() {
     let program = match tools::program("promtool", "prometheus") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("promtool", &reason),
     };
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    work(&node);
+    generate_activity(&node);
     let mut child = Command::new(program)
         .args(["check", "metrics"])
         .stdin(Stdio::piped())
@@ -129,23 +129,26 @@ fn promtool_finds_nothing_to_complain_of() {
     input.write_all(scrape(&node).as_bytes()).unwrap();
     drop(input);
     let output = child.wait_with_output().unwrap();
-    let said = format!(
+    let output_text = format!(
         "{}{}",
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );
-    assert!(output.status.success() && said.is_empty(), "{said}");
+    assert!(
+        output.status.success() && output_text.is_empty(),
+        "{output_text}"
+    );
 }
 
 #[test]
-fn prometheus_scrapes_it() {
+fn prometheus_scrapes_node() {
     let program = match tools::program("prometheus", "prometheus") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("Prometheus", &reason),
     };
     let sandbox = Sandbox::new().with("cluster", "node_id", "7");
     let node = sandbox.start();
-    work(&node);
+    generate_activity(&node);
     let address = tools::free_address();
     let config = sandbox.path().join("prometheus.yml");
     let target = node.url().trim_start_matches("http://");
@@ -165,29 +168,29 @@ fn prometheus_scrapes_it() {
         &sandbox.path().join("prometheus.log"),
     );
     let prometheus = Client::new(&format!("http://{address}"));
-    let ask = |query: &str| {
+    let query_prometheus = |query: &str| {
         let target = format!("/api/v1/query?query={}", encode(query));
         let reply = prometheus.send("GET", &target, &[], ()).ok()?;
         if reply.status != 200 {
             // The node is still starting.
             return None;
         }
-        let found = reply.json()["data"]["result"][0].clone();
-        found.is_object().then_some(found)
+        let sample = reply.json()["data"]["result"][0].clone();
+        sample.is_object().then_some(sample)
     };
-    let info = wait::until("a scrape", LIMIT, || ask("hyperbytedb_info"));
+    let info = wait::until("a scrape", TIMEOUT, || query_prometheus("hyperbytedb_info"));
     assert_eq!(info["metric"]["node_id"], json!("7"));
     let writes = "histogram_quantile(0.9, hyperbytedb_write_duration_seconds_bucket)";
-    let found = wait::until("a quantile", LIMIT, || ask(writes));
-    let seconds: f64 = found["value"][1].as_str().unwrap().parse().unwrap();
-    assert!(seconds > 0.0 && seconds < 30.0, "{found}");
+    let sample = wait::until("a quantile", TIMEOUT, || query_prometheus(writes));
+    let seconds: f64 = sample["value"][1].as_str().unwrap().parse().unwrap();
+    assert!(seconds > 0.0 && seconds < 30.0, "{sample}");
 }
 
 #[test]
-fn clients_cannot_make_labels() {
+fn clients_cannot_create_label_values() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    work(&node);
+    generate_activity(&node);
     let client = node.client();
     let visit = |number: usize| {
         let unknown = client.get(&format!("/nosuch/{number}"));
@@ -217,10 +220,10 @@ fn clients_cannot_make_labels() {
 }
 
 #[test]
-fn it_answers_while_queries_wait() {
+fn metrics_are_served_while_queries_are_queued() {
     let sandbox = Sandbox::new().with("server", "max_concurrent_queries", "1");
     let node = sandbox.start();
-    work(&node);
+    generate_activity(&node);
     node.client().write("d", "cpu v=1 1");
     // Clients that request much data and read nothing. The first one keeps its permit.
     let statement =
@@ -237,38 +240,38 @@ fn it_answers_while_queries_wait() {
             connection
         })
         .collect();
-    let text = wait::until("queries that wait", LIMIT, || {
+    let text = wait::until("queries that wait", TIMEOUT, || {
         let text = scrape(&node);
         (value(&text, "hyperbytedb_queries_waiting") == 2.0).then_some(text)
     });
     assert_eq!(value(&text, "hyperbytedb_queries_running"), 1.0);
     assert_eq!(value(&text, "hyperbytedb_queries_limit"), 1.0);
     drop(connections);
-    wait::until("the end of the queries", LIMIT, || {
+    wait::until("the end of the queries", TIMEOUT, || {
         let text = scrape(&node);
-        let left = value(&text, "hyperbytedb_queries_waiting")
+        let active = value(&text, "hyperbytedb_queries_waiting")
             + value(&text, "hyperbytedb_queries_running")
             + value(&text, "hyperbytedb_http_requests_in_flight");
         // The scrape itself is a request.
-        (left == 1.0).then_some(())
+        (active == 1.0).then_some(())
     });
 }
 
 #[test]
-fn they_can_be_switched_off() {
+fn metrics_can_be_disabled() {
     let sandbox = Sandbox::new().with("metrics", "enabled", "false");
     let node = sandbox.start();
-    work(&node);
+    generate_activity(&node);
     assert_eq!(node.client().get("/metrics").status, 404);
 }
 
 #[test]
-fn statistics_have_the_modules_that_agents_ask_for() {
+fn show_stats_has_subscriber_module() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let shown = node.client().query("", "SHOW STATS FOR 'subscriber'");
+    let stats = node.client().query("", "SHOW STATS FOR 'subscriber'");
     assert_eq!(
-        shown["results"][0]["series"][0],
+        stats["results"][0]["series"][0],
         json!({
             "name": "subscriber",
             "columns": ["createFailures", "pointsWritten", "writeFailures"],
@@ -278,7 +281,7 @@ fn statistics_have_the_modules_that_agents_ask_for() {
 }
 
 #[test]
-fn points_that_statements_write_count_as_written() {
+fn select_into_counts_as_ingestion() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

@@ -8,19 +8,19 @@ use std::process::Command;
 use std::time::Duration;
 
 use process_tests::client::encode;
-use process_tests::cluster::{Cluster, Member};
-use process_tests::raw::Raw;
+use process_tests::cluster::{Cluster, ClusterNode};
+use process_tests::raw::RawConnection;
 use process_tests::{Client, tools, wait};
 use serde_json::Value;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-fn text_of(place: &str) -> String {
-    fs::read_to_string(process_tests::beside(place)).unwrap()
+fn read_text(path: &str) -> String {
+    fs::read_to_string(process_tests::tests_path(path)).unwrap()
 }
 
 fn dashboards() -> Vec<(PathBuf, Value)> {
-    let entries = fs::read_dir(process_tests::beside("../deploy/grafana/dashboards")).unwrap();
+    let entries = fs::read_dir(process_tests::tests_path("../deploy/grafana/dashboards")).unwrap();
     let paths = entries.map(|entry| entry.unwrap().path());
     let parsed = paths.map(|path| {
         let text = fs::read_to_string(&path).unwrap();
@@ -30,22 +30,22 @@ fn dashboards() -> Vec<(PathBuf, Value)> {
 }
 
 /// All words that look like one of our metrics.
-fn metrics_in(text: &str) -> BTreeSet<String> {
+fn find_metrics(text: &str) -> BTreeSet<String> {
     let words = text.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_'));
-    let named = words.filter(|word| word.starts_with("hyperbytedb_"));
-    named.map(str::to_string).collect()
+    let names = words.filter(|word| word.starts_with("hyperbytedb_"));
+    names.map(str::to_string).collect()
 }
 
 /// Fails unless a metric is in the tables of the programs.
-fn check_known(known: &BTreeSet<String>, name: &str, place: &str) -> Result<(), String> {
-    let bare = ["_bucket", "_sum", "_count"]
+fn check_documented(documented: &BTreeSet<String>, name: &str, source: &str) -> Result<(), String> {
+    let base_name = ["_bucket", "_sum", "_count"]
         .iter()
-        .find_map(|end| name.strip_suffix(end))
+        .find_map(|suffix| name.strip_suffix(suffix))
         .unwrap_or(name);
-    match known.contains(name) || known.contains(bare) {
+    match documented.contains(name) || documented.contains(base_name) {
         true => Ok(()),
         false => Err(format!(
-            "{place} names {name}, which is in no table of metrics"
+            "{source} names {name}, which is in no table of metrics"
         )),
     }
 }
@@ -70,30 +70,30 @@ fn check_alert(alert: &str, tests: &str, runbook: &str) -> Result<(), String> {
 }
 
 #[test]
-fn every_metric_that_is_named_exists() {
-    let known = metrics_in(&text_of("../docs/metrics.md"));
-    let mut places = vec![(
+fn alerts_and_dashboards_use_existing_metrics() {
+    let documented = find_metrics(&read_text("../docs/metrics.md"));
+    let mut sources = vec![(
         "alerts.yml".to_string(),
-        text_of("../deploy/prometheus/alerts.yml"),
+        read_text("../deploy/prometheus/alerts.yml"),
     )];
     for (path, dashboard) in dashboards() {
         assert!(dashboard["id"].is_null() && dashboard["__inputs"].is_null());
-        places.push((path.display().to_string(), dashboard.to_string()));
+        sources.push((path.display().to_string(), dashboard.to_string()));
     }
-    for (place, text) in &places {
-        for name in metrics_in(text) {
-            check_known(&known, &name, place).unwrap();
+    for (source, text) in &sources {
+        for name in find_metrics(text) {
+            check_documented(&documented, &name, source).unwrap();
         }
     }
-    let wrong = check_known(&known, "hyperbytedb_nosuch_total", "a dashboard");
-    assert!(wrong.is_err(), "the check finds nothing");
+    let unknown_metric = check_documented(&documented, "hyperbytedb_nosuch_total", "a dashboard");
+    assert!(unknown_metric.is_err(), "the check finds nothing");
 }
 
 #[test]
-fn every_alert_has_a_test_and_a_section_that_says_what_to_do() {
-    let rules = text_of("../deploy/prometheus/alerts.yml");
-    let tests = text_of("../deploy/prometheus/alerts.test.yml");
-    let runbook = text_of("../docs/runbook.md");
+fn every_alert_has_test_and_runbook_section() {
+    let rules = read_text("../deploy/prometheus/alerts.yml");
+    let tests = read_text("../deploy/prometheus/alerts.test.yml");
+    let runbook = read_text("../docs/runbook.md");
     let alerts = alerts(&rules);
     assert!(alerts.len() > 10);
     for text in ["summary: ", "description: ", "severity: "] {
@@ -111,8 +111,8 @@ fn every_alert_has_a_test_and_a_section_that_says_what_to_do() {
 
 /// The queries of panels with their titles, and with variables substituted: in PromQL (`expr`) or in InfluxQL
 /// (`query`).
-fn asked_by_panels(language: &str) -> Vec<(String, String)> {
-    let mut asked = Vec::new();
+fn panel_queries(language: &str) -> Vec<(String, String)> {
+    let mut queries = Vec::new();
     for (_, dashboard) in dashboards() {
         for panel in dashboard["panels"].as_array().unwrap() {
             for target in panel["targets"].as_array().unwrap() {
@@ -125,17 +125,17 @@ fn asked_by_panels(language: &str) -> Vec<(String, String)> {
                     .replace("$timeFilter", "time >= now() - 1h and time <= now()")
                     .replace("$node", ".*");
                 let title = format!("{}: {}", dashboard["title"], panel["title"]);
-                asked.push((title, expression));
+                queries.push((title, expression));
             }
         }
     }
-    asked
+    queries
 }
 
 /// Converts the panels of dashboards to recording rules.
 fn panels_as_rules() -> String {
     let mut rules = String::from("groups:\n  - name: panels\n    rules:\n");
-    for (_, expression) in asked_by_panels("expr") {
+    for (_, expression) in panel_queries("expr") {
         let quoted = Value::from(expression);
         rules.push_str(&format!("      - {{record: panel, expr: {quoted}}}\n"));
     }
@@ -143,12 +143,12 @@ fn panels_as_rules() -> String {
 }
 
 #[test]
-fn promtool_takes_the_configuration_the_alerts_and_each_panel() {
+fn promtool_accepts_config_alerts_and_panels() {
     let promtool = match tools::program("promtool", "prometheus") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("promtool", &reason),
     };
-    let place = process_tests::beside("../deploy/prometheus");
+    let config_dir = process_tests::tests_path("../deploy/prometheus");
     let directory = tempfile::tempdir().unwrap();
     let panels = directory.path().join("panels.yml");
     fs::write(&panels, panels_as_rules()).unwrap();
@@ -160,13 +160,13 @@ fn promtool_takes_the_configuration_the_alerts_and_each_panel() {
         vec!["check", "rules", panels.to_str().unwrap()],
     ] {
         let mut command = Command::new(&promtool);
-        tools::run(command.args(arguments).current_dir(&place));
+        tools::run(command.args(arguments).current_dir(&config_dir));
     }
 }
 
 /// Makes Prometheus scrape all processes of a cluster, with the labels from docker-compose.yml.
-fn scrape(program: &Path, cluster: &Cluster, place: &Path) -> (tools::Running, Client) {
-    let targets = |address: fn(&Member) -> &str| {
+fn scrape(program: &Path, cluster: &Cluster, directory: &Path) -> (tools::ChildGuard, Client) {
+    let targets = |address: fn(&ClusterNode) -> &str| {
         let nodes = (1..).zip(&cluster.nodes);
         let targets = nodes.map(|(number, node)| {
             let address = address(node);
@@ -182,35 +182,35 @@ fn scrape(program: &Path, cluster: &Cluster, place: &Path) -> (tools::Running, C
         targets(|node| &node.address),
         targets(|node| &node.replicator_address),
     );
-    let config = place.join("prometheus.yml");
+    let config = directory.join("prometheus.yml");
     fs::write(&config, text).unwrap();
     let address = tools::free_address();
     let running = tools::start(
         Command::new(program)
             .arg(format!("--config.file={}", config.display()))
-            .arg(format!("--storage.tsdb.path={}/tsdb", place.display()))
+            .arg(format!("--storage.tsdb.path={}/tsdb", directory.display()))
             .arg(format!("--web.listen-address={address}")),
-        &place.join("prometheus.log"),
+        &directory.join("prometheus.log"),
     );
     (running, Client::new(&format!("http://{address}")))
 }
 
 /// A bit of every kind of work, including a refused request and a failed statement.
-fn work(node: &Member) {
+fn generate_activity(node: &ClusterNode) {
     let client = node.client();
     client.write("demo", "m v=1");
     let _series = client.query("demo", "SELECT mean(v) FROM m");
     let invalid = client.try_query("demo", "SELECT").unwrap();
     assert_eq!(invalid.status, 400);
-    let mut large = Raw::connect(&node.address).unwrap();
+    let mut large = RawConnection::connect(&node.address).unwrap();
     large
         .send(b"POST /write?db=demo HTTP/1.1\r\nHost: test\r\nExpect: 100-continue\r\nContent-Length: 30000000\r\n\r\n")
         .unwrap();
-    assert_eq!(large.reply().unwrap().status, 413);
+    assert_eq!(large.read_reply().unwrap().status, 413);
 }
 
 #[test]
-fn every_panel_shows_something_of_a_cluster_at_work() {
+fn every_panel_has_data_in_active_cluster() {
     let program = match tools::program("prometheus", "prometheus") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("Prometheus", &reason),
@@ -220,20 +220,20 @@ fn every_panel_shows_something_of_a_cluster_at_work() {
     let url = &cluster.urls()[0];
     let demo = ["demo", "--seconds", "1", "--url", url];
     tools::run(&mut cluster.nodes[0].sandbox.command(&demo));
-    cluster.nodes.iter().for_each(work);
-    let place = tempfile::tempdir().unwrap();
-    let (_running, prometheus) = scrape(&program, &cluster, place.path());
-    for (panel, expression) in asked_by_panels("expr") {
+    cluster.nodes.iter().for_each(generate_activity);
+    let directory = tempfile::tempdir().unwrap();
+    let (_running, prometheus) = scrape(&program, &cluster, directory.path());
+    for (panel, expression) in panel_queries("expr") {
         let target = format!("/api/v1/query?query={}", encode(&expression));
-        wait::until(&format!("{panel} ({expression})"), LIMIT, || {
+        wait::until(&format!("{panel} ({expression})"), TIMEOUT, || {
             let reply = prometheus.send("GET", &target, &[], ()).ok()?;
             // The node is still starting.
-            let answer = (reply.status == 200).then(|| reply.json())?;
-            let series = answer["data"]["result"].as_array()?;
+            let response = (reply.status == 200).then(|| reply.json())?;
+            let series = response["data"]["result"].as_array()?;
             (!series.is_empty()).then_some(())
         });
     }
-    for (panel, statement) in asked_by_panels("query") {
+    for (panel, statement) in panel_queries("query") {
         let rows = cluster.client(0).rows("demo", &statement);
         let has_value = rows.iter().any(|row| !row[1].is_null());
         assert!(has_value, "{panel}: {statement}");

@@ -7,10 +7,10 @@ use process_tests::tools::{self, free_address};
 use process_tests::{Client, InfluxDb, Sandbox, wait};
 use serde_json::json;
 
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A counter of deliveries.
-fn counted(client: &Client, name: &str) -> u64 {
+fn counter(client: &Client, name: &str) -> u64 {
     let vars = client.get("/debug/vars").json();
     let value = vars["subscriber"]["values"][name].as_u64();
     value.unwrap_or_else(|| panic!("{name}: {vars}"))
@@ -25,15 +25,15 @@ fn subscribe(client: &Client, name: &str, mode: &str, destinations: &[&str]) {
 
 /// Writes until a new subscription is in effect.
 fn wait_for_delivery(client: &Client, probe: &str) {
-    let before = counted(client, "pointsWritten");
-    wait::until("points are delivered", LIMIT, || {
+    let before = counter(client, "pointsWritten");
+    wait::until("points are delivered", TIMEOUT, || {
         client.write("d", probe);
-        (counted(client, "pointsWritten") > before).then_some(())
+        (counter(client, "pointsWritten") > before).then_some(())
     });
 }
 
 #[test]
-fn an_influxdb_and_a_listener_for_datagrams_get_each_accepted_point() {
+fn http_and_udp_destinations_receive_accepted_points() {
     let influxdb = match InfluxDb::start() {
         Ok(influxdb) => influxdb,
         Err(reason) => return tools::cannot_run("subscriptions", &reason),
@@ -41,7 +41,7 @@ fn an_influxdb_and_a_listener_for_datagrams_get_each_accepted_point() {
     influxdb.client().run("CREATE DATABASE d");
     let datagrams = UdpSocket::bind("127.0.0.1:0").expect("a socket");
     datagrams
-        .set_read_timeout(Some(LIMIT))
+        .set_read_timeout(Some(TIMEOUT))
         .expect("a time limit");
     let udp = format!("udp://{}", datagrams.local_addr().expect("its address"));
     let sandbox = Sandbox::new();
@@ -61,7 +61,7 @@ fn an_influxdb_and_a_listener_for_datagrams_get_each_accepted_point() {
         .try_write("d", "m,host=a\\ b v=1.5 8\nn v=500 500")
         .expect("a reply");
     assert_eq!(partial.status, 400);
-    wait::until("the last point has arrived", LIMIT, || {
+    wait::until("the last point has arrived", TIMEOUT, || {
         let rows = influxdb
             .client()
             .rows("d", "SELECT count(v), last(v) FROM n");
@@ -78,46 +78,54 @@ fn an_influxdb_and_a_listener_for_datagrams_get_each_accepted_point() {
     let length = datagrams.recv(&mut datagram).expect("a datagram");
     assert!(datagram[..length].starts_with(b"probe v=1 1\n"));
     client.run("DROP SUBSCRIPTION s ON d.autogen");
-    let shown = client.query("", "SHOW SUBSCRIPTIONS");
-    assert!(!shown.to_string().contains("autogen"), "{shown}");
+    let subscriptions = client.query("", "SHOW SUBSCRIPTIONS");
+    assert!(
+        !subscriptions.to_string().contains("autogen"),
+        "{subscriptions}"
+    );
 }
 
 #[test]
-fn points_wait_for_a_destination_that_is_away() {
+fn points_are_queued_while_destination_is_down() {
     let address = free_address();
     let (_, port) = address.rsplit_once(':').expect("a port");
     let receiver = Sandbox::new().with("server", "port", port);
-    let away = receiver.start();
-    away.client().run("CREATE DATABASE d");
-    away.stop();
+    let first_run = receiver.start();
+    first_run.client().run("CREATE DATABASE d");
+    first_run.stop();
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
     // Nothing listens on the second address, so the first one takes over.
-    let nobody = format!("http://{}", free_address());
-    subscribe(client, "s", "ANY", &[&nobody, &format!("http://{address}")]);
-    wait::until("a delivery has failed", LIMIT, || {
+    let unused_url = format!("http://{}", free_address());
+    subscribe(
+        client,
+        "s",
+        "ANY",
+        &[&unused_url, &format!("http://{address}")],
+    );
+    wait::until("a delivery has failed", TIMEOUT, || {
         client.write("d", "m v=0 0");
-        (counted(client, "writeFailures") > 0).then_some(())
+        (counter(client, "writeFailures") > 0).then_some(())
     });
     for value in 1..100 {
         client.write("d", &format!("m v={value} {value}"));
     }
-    let back = receiver.start();
-    wait::until("all points have arrived", LIMIT, || {
-        let rows = back.client().rows("d", "SELECT count(v) FROM m");
+    let restarted = receiver.start();
+    wait::until("all points have arrived", TIMEOUT, || {
+        let rows = restarted.client().rows("d", "SELECT count(v) FROM m");
         (rows.first()?[1] == 100).then_some(())
     });
-    let lost = client.get("/metrics").text();
+    let metrics = client.get("/metrics").text();
     assert!(
-        lost.contains("hyperbytedb_subscription_points_lost_total 0"),
-        "{lost}"
+        metrics.contains("hyperbytedb_subscription_points_lost_total 0"),
+        "{metrics}"
     );
 }
 
 #[test]
-fn servers_that_subscribe_to_each_other_deliver_each_point_once() {
+fn mutual_subscriptions_deliver_each_point_once() {
     let sandboxes = [Sandbox::new(), Sandbox::new()];
     let nodes = [sandboxes[0].start(), sandboxes[1].start()];
     for node in &nodes {
@@ -128,26 +136,27 @@ fn servers_that_subscribe_to_each_other_deliver_each_point_once() {
     }
     wait_for_delivery(nodes[0].client(), "probe v=1 1");
     wait_for_delivery(nodes[1].client(), "probe v=1 1");
-    let both = || {
+    let delivered_counts = || {
         nodes
             .each_ref()
-            .map(|node| counted(node.client(), "pointsWritten"))
+            .map(|node| counter(node.client(), "pointsWritten"))
     };
-    let before = both();
+    let before = delivered_counts();
     for round in 1..=2 {
         for value in 0..50 {
             nodes[round % 2]
                 .client()
                 .write("d", &format!("m v={value} {value}"));
         }
-        wait::until("the points have gone round", LIMIT, || {
-            let are_there = (0..2).all(|node| both()[node] >= before[node] + 50 * round as u64);
-            are_there.then_some(())
+        wait::until("the points have gone round", TIMEOUT, || {
+            let are_delivered =
+                (0..2).all(|node| delivered_counts()[node] >= before[node] + 50 * round as u64);
+            are_delivered.then_some(())
         });
     }
     // In an endless loop, each point would have been delivered hundreds of times by now. The first ones may still have
     // been in transit.
-    for (after, before) in both().iter().zip(before) {
+    for (after, before) in delivered_counts().iter().zip(before) {
         assert!(*after < before + 150, "{after} after {before}");
     }
     for node in &nodes {
@@ -156,7 +165,7 @@ fn servers_that_subscribe_to_each_other_deliver_each_point_once() {
 }
 
 #[test]
-fn subscriptions_with_a_dead_destination_share_their_memory() {
+fn dead_destinations_share_queue_memory() {
     const DESTINATIONS: u64 = 500;
     const WRITES: u64 = 2_000;
     // It accepts no connection, and keeps its port from other tests.
@@ -172,9 +181,9 @@ fn subscriptions_with_a_dead_destination_share_their_memory() {
     for number in 0..DESTINATIONS / 250 {
         subscribe(client, &format!("s{number}"), "ALL", &[dead.as_str(); 250]);
     }
-    wait::until("every delivery has failed", LIMIT, || {
+    wait::until("every delivery has failed", TIMEOUT, || {
         client.write("d", "m v=0 0");
-        (counted(client, "writeFailures") >= DESTINATIONS).then_some(())
+        (counter(client, "writeFailures") >= DESTINATIONS).then_some(())
     });
     let before = node.resident_bytes();
     for time in 0..WRITES {

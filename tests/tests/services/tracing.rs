@@ -8,7 +8,7 @@ use std::time::Duration;
 use process_tests::{Sandbox, wait};
 use serde_json::{Value, json};
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts a collector. Returns its URL and the spans that it receives.
 fn collector() -> (String, Receiver<Value>) {
@@ -17,7 +17,7 @@ fn collector() -> (String, Receiver<Value>) {
     let (spans, received) = channel();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            let Some(document) = take(stream) else {
+            let Some(document) = handle_request(stream) else {
                 continue;
             };
             let list = &document["resourceSpans"][0]["scopeSpans"][0]["spans"];
@@ -32,7 +32,7 @@ fn collector() -> (String, Receiver<Value>) {
 }
 
 /// Reads a request and answers it.
-fn take(stream: TcpStream) -> Option<Value> {
+fn handle_request(stream: TcpStream) -> Option<Value> {
     let mut reader = BufReader::new(stream.try_clone().ok()?);
     let mut line = String::new();
     reader.read_line(&mut line).ok()?;
@@ -59,14 +59,14 @@ fn take(stream: TcpStream) -> Option<Value> {
 
 fn attribute<'a>(span: &'a Value, key: &str) -> Option<&'a Value> {
     let attributes = span["attributes"].as_array()?;
-    let found = attributes
+    let entry = attributes
         .iter()
         .find(|attribute| attribute["key"] == key)?;
-    found["value"].as_object()?.values().next()
+    entry["value"].as_object()?.values().next()
 }
 
 #[test]
-fn the_spans_of_a_request_reach_a_collector() {
+fn request_spans_reach_collector() {
     let (url, received) = collector();
     let sandbox = Sandbox::new()
         .with("logging", "otlp_endpoint", &format!("\"{url}\""))
@@ -79,7 +79,7 @@ fn the_spans_of_a_request_reach_a_collector() {
     let reply = node.client().send("GET", target, &headers, ()).unwrap();
     assert_eq!(reply.json()["results"][0]["series"][0]["values"][0][1], 1);
     let mut spans: Vec<Value> = Vec::new();
-    let wanted = [
+    let expected = [
         "request",
         "statement",
         "scan",
@@ -87,11 +87,11 @@ fn the_spans_of_a_request_reach_a_collector() {
         "write",
         "wal_commit",
     ];
-    wait::until("the spans", LIMIT, || {
+    wait::until("the spans", TIMEOUT, || {
         spans.extend(received.try_iter());
         let has = |name: &&str| spans.iter().any(|span| span["name"] == **name);
-        let of_query = |span: &Value| attribute(span, "id") == Some(&json!("the-query"));
-        (wanted.iter().all(has) && spans.iter().any(of_query)).then_some(())
+        let is_query_span = |span: &Value| attribute(span, "id") == Some(&json!("the-query"));
+        (expected.iter().all(has) && spans.iter().any(is_query_span)).then_some(())
     });
     let request = spans
         .iter()
@@ -99,13 +99,13 @@ fn the_spans_of_a_request_reach_a_collector() {
         .expect("the request");
     assert_eq!(attribute(request, "path"), Some(&json!("/query")));
     assert_eq!(attribute(request, "status"), Some(&json!("200")));
-    let child = |of: &Value, name: &str| {
-        let found = spans
+    let child = |parent: &Value, name: &str| {
+        let matching = spans
             .iter()
-            .find(|span| span["name"] == name && span["parentSpanId"] == of["spanId"]);
-        let found = found.unwrap_or_else(|| panic!("no {name} below {of} in {spans:?}"));
-        assert_eq!(found["traceId"], of["traceId"]);
-        found.clone()
+            .find(|span| span["name"] == name && span["parentSpanId"] == parent["spanId"]);
+        let matching = matching.unwrap_or_else(|| panic!("no {name} below {parent} in {spans:?}"));
+        assert_eq!(matching["traceId"], parent["traceId"]);
+        matching.clone()
     };
     let statement = child(request, "statement");
     assert_eq!(attribute(&statement, "kind"), Some(&json!("select")));
@@ -130,7 +130,7 @@ fn the_spans_of_a_request_reach_a_collector() {
 }
 
 #[test]
-fn a_collector_that_is_away_does_no_harm() {
+fn unreachable_collector_does_not_affect_requests() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("\"http://{}\"", listener.local_addr().unwrap());
     std::thread::spawn(move || listener.incoming().for_each(drop));
@@ -139,14 +139,14 @@ fn a_collector_that_is_away_does_no_harm() {
     for _ in 0..50 {
         node.client().run("SHOW DATABASES");
     }
-    wait::until("a line about it", LIMIT, || {
+    wait::until("a line about it", TIMEOUT, || {
         sandbox.log().contains("spans not sent").then_some(())
     });
     node.stop();
 }
 
 #[test]
-fn the_level_changes_while_it_runs() {
+fn log_level_changes_at_runtime() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -154,30 +154,30 @@ fn the_level_changes_while_it_runs() {
         let target = format!("/debug/log-level?level={level}");
         client.send("PUT", &target, &[], ()).unwrap()
     };
-    let quiet = sandbox.log();
-    let _answer = client.get("/ping");
+    let log_before = sandbox.log();
+    let _response = client.get("/ping");
     assert_eq!(
         client.get("/debug/log-level").json(),
         json!({ "level": "info" })
     );
-    assert_eq!(sandbox.log(), quiet);
+    assert_eq!(sandbox.log(), log_before);
     assert_eq!(put("debug").json(), json!({ "level": "debug" }));
-    let _answer = client.get("/ping");
-    wait::until("a line of a ping", LIMIT, || {
+    let _response = client.get("/ping");
+    wait::until("a line of a ping", TIMEOUT, || {
         sandbox.log().contains("path=\"/ping\"").then_some(())
     });
-    for wrong in ["", "loud", "hyperbytedb%3Dloud"] {
-        assert_eq!(put(wrong).status, 400, "{wrong}");
+    for invalid in ["", "loud", "hyperbytedb%3Dloud"] {
+        assert_eq!(put(invalid).status, 400, "{invalid}");
     }
     assert_eq!(put("warn").status, 200);
-    let quiet = sandbox.log();
-    let _answer = client.get("/ping");
+    let log_before = sandbox.log();
+    let _response = client.get("/ping");
     node.stop();
-    assert_eq!(sandbox.log(), quiet);
+    assert_eq!(sandbox.log(), log_before);
 }
 
 #[test]
-fn a_log_in_json_is_json() {
+fn json_log_lines_are_valid_json() {
     let sandbox =
         Sandbox::new()
             .with("logging", "format", "\"json\"")

@@ -11,7 +11,7 @@ use process_tests::node::quoted;
 use process_tests::{Client, Node, Sandbox, tools, wait};
 use serde_json::json;
 
-fn file_of(sandbox: &Sandbox, measurement: &str) -> Option<PathBuf> {
+fn last_file(sandbox: &Sandbox, measurement: &str) -> Option<PathBuf> {
     let mut files = sandbox.data_files(".parquet");
     files.retain(|file| {
         file.components()
@@ -21,7 +21,7 @@ fn file_of(sandbox: &Sandbox, measurement: &str) -> Option<PathBuf> {
 }
 
 /// The error of a statement, whether it is reported for the statement or for the whole request.
-fn error_of(client: &Client, statement: &str) -> String {
+fn query_error(client: &Client, statement: &str) -> String {
     let reply = client
         .try_query("db", statement)
         .unwrap_or_else(|error| panic!("{statement}: {error}"));
@@ -36,7 +36,7 @@ fn error_of(client: &Client, statement: &str) -> String {
 }
 
 /// Overwrites the middle of the file with zeros. Head, footer and length stay the same.
-fn zero_the_middle(path: &Path) {
+fn zero_pages(path: &Path) {
     let mut file = OpenOptions::new()
         .read(true)
         .write(true)
@@ -65,7 +65,7 @@ fn four_days(measurement: &str) -> String {
 }
 
 #[test]
-fn a_damaged_file_is_named_and_harms_no_other() {
+fn corrupt_file_is_named_and_others_stay_readable() {
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1");
     let node = sandbox.start();
     let client = node.client();
@@ -79,17 +79,19 @@ fn a_damaged_file_is_named_and_harms_no_other() {
     });
     node.stop();
     // The file of the last day of each measurement.
-    let file = |name: &str| file_of(&sandbox, name).unwrap();
-    let damaged: Vec<(&str, PathBuf)> = names[1..].iter().map(|name| (*name, file(name))).collect();
-    let cut = OpenOptions::new().write(true).open(file("cut")).unwrap();
-    cut.set_len(cut.metadata().unwrap().len() / 2).unwrap();
+    let file = |name: &str| last_file(&sandbox, name).unwrap();
+    let corrupt: Vec<(&str, PathBuf)> = names[1..].iter().map(|name| (*name, file(name))).collect();
+    let truncated = OpenOptions::new().write(true).open(file("cut")).unwrap();
+    truncated
+        .set_len(truncated.metadata().unwrap().len() / 2)
+        .unwrap();
     fs::write(file("empty"), "").unwrap();
-    zero_the_middle(&file("zeroed"));
+    zero_pages(&file("zeroed"));
     fs::remove_file(file("gone")).unwrap();
 
     let node = sandbox.start();
     let client = node.client();
-    for (name, path) in &damaged {
+    for (name, path) in &corrupt {
         let file_name = path.file_name().unwrap().to_string_lossy();
         // Every way to read the corrupt file: raw points, an aggregate over everything, a single series, and the
         // corrupt file alone.
@@ -100,7 +102,7 @@ fn a_damaged_file_is_named_and_harms_no_other() {
             format!("SELECT v FROM {name} WHERE host = 'h1' LIMIT 10000"),
             format!("SELECT count(v) FROM {name} WHERE time >= 3d AND time < 4d"),
         ] {
-            let error = error_of(client, &statement);
+            let error = query_error(client, &statement);
             assert!(error.contains(file_name.as_ref()), "{statement}: {error}");
         }
         // The earlier days are unaffected.
@@ -124,8 +126,8 @@ fn a_damaged_file_is_named_and_harms_no_other() {
     let after = "SELECT v FROM cut WHERE time > '2023-01-01'";
     assert_eq!(client.rows("db", after).len(), 1);
     let rows = client.rows("db", "SHOW MEASUREMENTS");
-    let found: Vec<_> = rows.into_iter().flatten().collect();
-    assert_eq!(found, ["cut", "empty", "gone", "whole", "zeroed"]);
+    let measurements: Vec<_> = rows.into_iter().flatten().collect();
+    assert_eq!(measurements, ["cut", "empty", "gone", "whole", "zeroed"]);
 }
 
 fn batch(number: u32) -> String {
@@ -148,7 +150,7 @@ fn count(node: &Node) -> u64 {
 }
 
 /// Writes until a batch is rejected. Returns the number of accepted batches, the status and the error.
-fn write_until_refused(client: &Client, from: u32) -> (u32, u16, String) {
+fn write_until_rejected(client: &Client, from: u32) -> (u32, u16, String) {
     for number in from..from + 5_000 {
         let reply = client
             .try_write("db", &batch(number))
@@ -165,7 +167,7 @@ fn write_until_refused(client: &Client, from: u32) -> (u32, u16, String) {
 }
 
 #[test]
-fn a_full_disk_below_the_log_refuses_writes_and_keeps_the_rest() {
+fn full_wal_disk_rejects_writes_and_keeps_accepted_ones() {
     let mut sandbox = Sandbox::new();
     let disk = match SmallDisk::mount(&sandbox.path().join("small"), 100) {
         Ok(disk) => disk,
@@ -178,7 +180,7 @@ fn a_full_disk_below_the_log_refuses_writes_and_keeps_the_rest() {
     node.client().run("CREATE DATABASE db");
     node.client().write("db", &batch(0));
     disk.fill();
-    let (accepted, status, error) = write_until_refused(node.client(), 1);
+    let (accepted, status, error) = write_until_rejected(node.client(), 1);
     assert!(status >= 500, "{status} {error}");
     assert!(error.contains("small/wal"), "{error}");
     // A refused batch may still be stored, but no accepted one may be missing or incomplete.
@@ -188,7 +190,7 @@ fn a_full_disk_below_the_log_refuses_writes_and_keeps_the_rest() {
         "{stored} of {accepted} batches"
     );
     node.kill();
-    disk.relieve();
+    disk.free_space();
     let node = sandbox.start();
     let stored = count(&node);
     let expected = u64::from(accepted) * 1000;
@@ -202,7 +204,7 @@ fn a_full_disk_below_the_log_refuses_writes_and_keeps_the_rest() {
 }
 
 #[test]
-fn a_full_disk_below_the_files_delays_the_flush_and_loses_nothing() {
+fn full_data_disk_delays_flush_without_loss() {
     let mut sandbox = Sandbox::new()
         .with("flush", "interval_secs", "1")
         .with("flush", "wal_size_threshold_mb", "1")
@@ -218,7 +220,7 @@ fn a_full_disk_below_the_files_delays_the_flush_and_loses_nothing() {
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE db");
     disk.fill();
-    let (accepted, status, error) = write_until_refused(node.client(), 0);
+    let (accepted, status, error) = write_until_rejected(node.client(), 0);
     assert_eq!(status, 503, "{error}");
     let log = wait::within(Duration::from_secs(10), || {
         let log = sandbox.log();
@@ -231,7 +233,7 @@ fn a_full_disk_below_the_files_delays_the_flush_and_loses_nothing() {
     );
     assert!(node.is_running());
     assert_eq!(count(&node), u64::from(accepted) * 1000);
-    disk.relieve();
+    disk.free_space();
     wait::until("writes go on", Duration::from_secs(30), || {
         let reply = node.client().try_write("db", &batch(accepted)).ok()?;
         (reply.status == 204).then_some(())
@@ -248,39 +250,35 @@ fn a_full_disk_below_the_files_delays_the_flush_and_loses_nothing() {
 }
 
 #[test]
-fn a_directory_that_cannot_be_used_is_named() {
+fn unusable_directory_is_named_at_startup() {
     for key in ["data_dir", "wal_dir", "meta_dir"] {
         let mut sandbox = Sandbox::new();
         let file = sandbox.path().join("a-file");
         fs::write(&file, "not a directory").unwrap();
-        let below = file.join("below");
-        sandbox.set("storage", key, &quoted(&below));
-        let ended = sandbox.run_to_end();
-        assert!(!ended.status.success(), "{key}: {}", ended.output);
+        let unusable = file.join("below");
+        sandbox.set("storage", key, &quoted(&unusable));
+        let exit = sandbox.run_until_exit();
+        assert!(!exit.status.success(), "{key}: {}", exit.output);
         assert!(
-            ended.output.contains(&*below.to_string_lossy()),
+            exit.output.contains(&*unusable.to_string_lossy()),
             "{key}: {}",
-            ended.output
+            exit.output
         );
-        assert!(
-            !ended.output.contains("panicked"),
-            "{key}: {}",
-            ended.output
-        );
+        assert!(!exit.output.contains("panicked"), "{key}: {}", exit.output);
     }
 }
 
 #[test]
-fn a_second_node_on_the_same_directories_is_refused() {
+fn second_node_on_same_directories_is_rejected() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
-    let ended = sandbox.run_to_end();
-    assert!(!ended.status.success(), "{}", ended.output);
+    let exit = sandbox.run_until_exit();
+    assert!(!exit.status.success(), "{}", exit.output);
     assert!(
-        ended.output.contains(&*sandbox.path().to_string_lossy()),
+        exit.output.contains(&*sandbox.path().to_string_lossy()),
         "{}",
-        ended.output
+        exit.output
     );
     // The first node has lost nothing.
     node.client().write("db", "m v=1 1");
@@ -288,29 +286,31 @@ fn a_second_node_on_the_same_directories_is_refused() {
 }
 
 #[test]
-fn a_taken_port_is_named() {
-    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = taken.local_addr().unwrap().port().to_string();
-    let ended = Sandbox::new().with("server", "port", &port).run_to_end();
-    assert!(!ended.status.success(), "{}", ended.output);
-    assert!(ended.output.contains(&port), "{}", ended.output);
+fn port_in_use_is_named_at_startup() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port().to_string();
+    let exit = Sandbox::new()
+        .with("server", "port", &port)
+        .run_until_exit();
+    assert!(!exit.status.success(), "{}", exit.output);
+    assert!(exit.output.contains(&port), "{}", exit.output);
 }
 
 #[test]
-fn all_mistakes_of_a_configuration_are_told_at_once() {
+fn all_config_errors_are_reported_at_once() {
     let sandbox = Sandbox::new()
         .with("server", "prt", "1")
         .with("flush", "interval_secs", "\"soon\"")
         .with("nonsense", "key", "1")
         .with("wal", "sync", "true");
-    let ended = sandbox.run_to_end();
-    assert!(!ended.status.success());
+    let exit = sandbox.run_until_exit();
+    assert!(!exit.status.success());
     let config = sandbox.write_config();
     let mut check = sandbox.command(&["config", "check", "--config", &config.to_string_lossy()]);
     let checked = check.output().unwrap();
     assert!(!checked.status.success());
     let checked = [checked.stdout, checked.stderr].concat();
-    for output in [ended.output, String::from_utf8_lossy(&checked).into_owned()] {
+    for output in [exit.output, String::from_utf8_lossy(&checked).into_owned()] {
         for key in ["server.prt", "flush.interval_secs", "nonsense"] {
             assert!(output.contains(key), "{key} is not in {output}");
         }
@@ -319,18 +319,18 @@ fn all_mistakes_of_a_configuration_are_told_at_once() {
 }
 
 #[test]
-fn the_environment_overrides_the_file_and_is_checked() {
+fn environment_overrides_config_file_and_is_validated() {
     let sandbox = Sandbox::new();
     let config = sandbox.write_config();
     let config = config.to_string_lossy();
     let mut show = sandbox.command(&["config", "show", "--config", &config]);
-    let shown = show
+    let output = show
         .env("HYPERBYTEDB__FLUSH__INTERVAL_SECS", "17")
         .output()
         .unwrap();
-    let text = String::from_utf8_lossy(&shown.stdout);
+    let text = String::from_utf8_lossy(&output.stdout);
     assert!(
-        shown.status.success() && text.contains("interval_secs = 17"),
+        output.status.success() && text.contains("interval_secs = 17"),
         "{text}"
     );
     let mut check = sandbox.command(&["config", "check", "--config", &config]);

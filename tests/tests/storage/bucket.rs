@@ -6,34 +6,34 @@ use std::io::Read;
 use std::time::Duration;
 
 use process_tests::disk::SmallDisk;
-use process_tests::http_faults::HttpFaults;
-use process_tests::random::{Random, seed};
-use process_tests::{BucketService, Node, Sandbox, tools, wait};
+use process_tests::http_faults::HttpFaultProxy;
+use process_tests::random::{SplitMixRng, seed};
+use process_tests::{Node, S3Service, Sandbox, tools, wait};
 use serde_json::Value;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The names of the files from which a node could be restored.
-fn files_of(service: &BucketService) -> BTreeSet<String> {
-    let packed = service.read("some/where/node-1/manifest.json.gz");
+fn manifest_files(service: &S3Service) -> BTreeSet<String> {
+    let compressed = service.read("some/where/node-1/manifest.json.gz");
     let mut text = String::new();
-    let unpacked = flate2::read::GzDecoder::new(packed.as_slice()).read_to_string(&mut text);
-    if unpacked.is_err() {
+    let result = flate2::read::GzDecoder::new(compressed.as_slice()).read_to_string(&mut text);
+    if result.is_err() {
         return BTreeSet::new();
     }
     let manifest: Value = serde_json::from_str(&text).unwrap();
     let tables = manifest["tables"].as_array().unwrap().iter();
     let files = tables.flat_map(|table| table["files"].as_array().unwrap());
     files
-        .map(|file| name_of(file["path"].as_str().unwrap()))
+        .map(|file| file_name(file["path"].as_str().unwrap()))
         .collect()
 }
 
-fn name_of(path: &str) -> String {
+fn file_name(path: &str) -> String {
     path.rsplit('/').next().unwrap().to_string()
 }
 
 /// A node that uses this bucket.
-fn sandbox(service: &BucketService) -> Sandbox {
+fn s3_sandbox(service: &S3Service) -> Sandbox {
     service
         .configure(Sandbox::new())
         .with("flush", "interval_secs", "1")
@@ -43,16 +43,16 @@ fn sandbox(service: &BucketService) -> Sandbox {
 }
 
 /// Waits until all points of the node are in files, and all files are in the bucket.
-fn settle(sandbox: &Sandbox, node: &Node, service: &BucketService) {
-    wait::until("all files in the bucket", LIMIT, || {
+fn wait_for_upload(sandbox: &Sandbox, node: &Node, service: &S3Service) {
+    wait::until("all files in the bucket", TIMEOUT, || {
         let metrics = node.client().get("/metrics").text();
-        let here = sandbox.data_files(".parquet").into_iter();
+        let local = sandbox.data_files(".parquet").into_iter();
         // The placeholders of files that are only in the bucket.
-        let files = here.chain(sandbox.data_files(".parquet.away"));
-        let names = files.map(|file| name_of(file.to_str().unwrap()));
+        let files = local.chain(sandbox.data_files(".parquet.away"));
+        let names = files.map(|file| file_name(file.to_str().unwrap()));
         let files: BTreeSet<String> = names.map(|name| name.replace(".away", "")).collect();
         let is_flushed = metrics.contains("\nhyperbytedb_memtable_bytes 0\n");
-        (is_flushed && !files.is_empty() && files == files_of(service)).then_some(())
+        (is_flushed && !files.is_empty() && files == manifest_files(service)).then_some(())
     });
 }
 
@@ -63,22 +63,22 @@ const QUERIES: [&str; 4] = [
     "SHOW USERS",
 ];
 
-fn answers(node: &Node) -> Vec<Value> {
+fn query_results(node: &Node) -> Vec<Value> {
     QUERIES
         .map(|query| node.client().query("d", query))
         .to_vec()
 }
 
 #[test]
-fn a_node_that_lost_its_disk_comes_back_from_the_bucket() {
-    for service in BucketService::all() {
-        lose_a_disk(&service);
+fn wiped_node_recovers_from_bucket() {
+    for service in S3Service::all() {
+        check_recovery(&service);
     }
 }
 
-fn lose_a_disk(service: &BucketService) {
-    let place = sandbox(service);
-    let node = place.start();
+fn check_recovery(service: &S3Service) {
+    let sandbox = s3_sandbox(service);
+    let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
     client.run("CREATE RETENTION POLICY long ON d DURATION 99999d REPLICATION 1");
@@ -88,36 +88,36 @@ fn lose_a_disk(service: &BucketService) {
             .map(|row| format!("m,h=h{} v={row} {part}{row:05}", row % 10))
             .collect();
         client.write("d", &lines.join("\n"));
-        settle(&place, &node, service);
+        wait_for_upload(&sandbox, &node, service);
     }
     let _deleted = client.query("d", "DELETE FROM m WHERE h = 'h3'");
     client.write("d", "m,h=last v=1 1700000000000000000");
-    settle(&place, &node, service);
-    let expected = answers(&node);
+    wait_for_upload(&sandbox, &node, service);
+    let expected = query_results(&node);
     assert!(!expected[1].to_string().contains("h3"));
 
     // Another database refuses to use this bucket.
-    let refused = sandbox(service).run_to_end();
-    assert!(!refused.status.success());
+    let rejection = s3_sandbox(service).run_until_exit();
+    assert!(!rejection.status.success());
     assert!(
-        refused.output.contains("another database"),
+        rejection.output.contains("another database"),
         "{}",
-        refused.output
+        rejection.output
     );
 
     node.kill();
-    wipe(&place);
-    let config = place.write_config().display().to_string();
-    let mut recover = place.command(&["recover", "--from", "s3", "--config", &config]);
+    wipe(&sandbox);
+    let config = sandbox.write_config().display().to_string();
+    let mut recover = sandbox.command(&["recover", "--from", "s3", "--config", &config]);
     let recovered = recover.output().unwrap();
-    let told = String::from_utf8_lossy(&recovered.stderr).into_owned();
-    assert!(recovered.status.success(), "{told}");
-    let node = place.start();
-    assert_eq!(answers(&node), expected);
+    let stderr = String::from_utf8_lossy(&recovered.stderr).into_owned();
+    assert!(recovered.status.success(), "{stderr}");
+    let node = sandbox.start();
+    assert_eq!(query_results(&node), expected);
     // The bucket now belongs to this node.
     node.client()
         .write("d", "m,h=later v=1 1700000000000000001");
-    settle(&place, &node, service);
+    wait_for_upload(&sandbox, &node, service);
 }
 
 /// Runs a command with the node's configuration, and returns its success and its output.
@@ -135,80 +135,80 @@ fn wipe(sandbox: &Sandbox) {
     }
 }
 
-fn assert_bucket_is_refused(sandbox: &Sandbox) {
-    let output = sandbox.run_to_end().output;
+fn assert_bucket_rejected(sandbox: &Sandbox) {
+    let output = sandbox.run_until_exit().output;
     assert!(output.contains("another database"), "{output}");
 }
 
 #[test]
-fn a_restored_backup_replaces_the_bucket_of_its_node_and_no_other() {
-    let Some(service) = BucketService::moto() else {
+fn restore_replaces_only_its_own_bucket() {
+    let Some(service) = S3Service::moto() else {
         return;
     };
-    let place = sandbox(&service);
-    let node = place.start();
+    let sandbox = s3_sandbox(&service);
+    let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     node.client().write("d", "m,h=early v=1 1");
-    let backups = place.path().join("backups").display().to_string();
-    tools::run(&mut place.command(&["backup", "--to", &backups, "--url", node.url()]));
-    let backed_up = answers(&node);
+    let backups = sandbox.path().join("backups").display().to_string();
+    tools::run(&mut sandbox.command(&["backup", "--to", &backups, "--url", node.url()]));
+    let backed_up = query_results(&node);
     node.stop();
     let restore = ["restore", "--from", &backups, "--force"];
 
     // In the second round, the bucket's owner is not the catalog that the backup was taken from.
     for _round in 0..2 {
-        let node = place.start();
+        let node = sandbox.start();
         node.client().write("d", "m,h=late v=2 1700000000000000000");
-        settle(&place, &node, &service);
+        wait_for_upload(&sandbox, &node, &service);
         node.stop();
         for _attempt in 0..2 {
-            let (is_restored, output) = run_offline(&place, &restore);
+            let (is_restored, output) = run_offline(&sandbox, &restore);
             assert!(is_restored, "{output}");
         }
-        assert_bucket_is_refused(&sandbox(&service));
-        let node = place.start();
-        assert_eq!(answers(&node), backed_up);
-        settle(&place, &node, &service);
+        assert_bucket_rejected(&s3_sandbox(&service));
+        let node = sandbox.start();
+        assert_eq!(query_results(&node), backed_up);
+        wait_for_upload(&sandbox, &node, &service);
     }
 
     // Another machine has neither the owner's catalog nor a backup of it.
-    let stranger = sandbox(&service);
+    let other_node = s3_sandbox(&service);
     for (arguments, cause) in [
         (&restore[..], "another database"),
         (&restore[..3], "--force"),
     ] {
-        let (is_restored, output) = run_offline(&stranger, arguments);
+        let (is_restored, output) = run_offline(&other_node, arguments);
         assert!(!is_restored && output.contains(cause), "{output}");
     }
 
-    wipe(&place);
-    let (is_recovered, output) = run_offline(&place, &["recover", "--from", "s3"]);
+    wipe(&sandbox);
+    let (is_recovered, output) = run_offline(&sandbox, &["recover", "--from", "s3"]);
     assert!(is_recovered, "{output}");
-    assert_bucket_is_refused(&stranger);
-    let node = place.start();
-    assert_eq!(answers(&node), backed_up);
+    assert_bucket_rejected(&other_node);
+    let node = sandbox.start();
+    assert_eq!(query_results(&node), backed_up);
 
     // After the loss of the disk, the backup itself shows whose bucket this is.
-    tools::run(&mut place.command(&["backup", "--to", "new", "--url", node.url()]));
+    tools::run(&mut sandbox.command(&["backup", "--to", "new", "--url", node.url()]));
     node.stop();
-    wipe(&place);
-    let (is_restored, output) = run_offline(&place, &["restore", "--from", "new", "--force"]);
+    wipe(&sandbox);
+    let (is_restored, output) = run_offline(&sandbox, &["restore", "--from", "new", "--force"]);
     assert!(is_restored, "{output}");
-    assert_eq!(answers(&place.start()), backed_up);
+    assert_eq!(query_results(&sandbox.start()), backed_up);
 }
 
 /// With more data than the disk may hold, the oldest points are only in the bucket. Both executors must find them.
 #[test]
-fn old_files_are_read_from_the_bucket() {
-    let Some(service) = BucketService::moto() else {
+fn evicted_files_are_read_from_bucket() {
+    let Some(service) = S3Service::moto() else {
         return;
     };
     for executor in ["direct", "clickhouse"] {
-        let place = sandbox(&service)
+        let sandbox = s3_sandbox(&service)
             .with("storage.s3", "prefix", &format!("{executor:?}"))
             .with("storage.s3", "cache_max_mb", "0")
             .with("query", "executor", &format!("{executor:?}"));
-        let node = place.start();
+        let node = sandbox.start();
         let client = node.client();
         client.run("CREATE DATABASE d");
         let day = |day: i64| 1_600_000_000 + day * 86_400;
@@ -216,14 +216,14 @@ fn old_files_are_read_from_the_bucket() {
             .map(|row| format!("m,h=h{} v={row} {}{row:09}", row % 10, day(row % 5)))
             .collect();
         client.write("d", &lines.join("\n"));
-        wait::until("no file is here", LIMIT, || {
-            let is_away = place.data_files(".parquet").is_empty();
-            let away = place.data_files(".parquet.away").len();
-            (is_away && away == 5).then_some(())
+        wait::until("no file is here", TIMEOUT, || {
+            let is_evicted = sandbox.data_files(".parquet").is_empty();
+            let evicted_count = sandbox.data_files(".parquet.away").len();
+            (is_evicted && evicted_count == 5).then_some(())
         });
-        let answer = client.rows("d", "SELECT count(v), sum(v) FROM m");
+        let totals = client.rows("d", "SELECT count(v), sum(v) FROM m");
         let expected: [Value; 2] = [5_000.into(), 12_497_500.into()];
-        assert_eq!(answer[0][1..], expected, "{executor}");
+        assert_eq!(totals[0][1..], expected, "{executor}");
         let read = client.get("/metrics").text();
         let read = read.lines().find_map(|line| {
             let read = line.strip_prefix("hyperbytedb_bucket_read_bytes_total ")?;
@@ -239,26 +239,26 @@ fn old_files_are_read_from_the_bucket() {
 }
 
 #[test]
-fn nothing_waits_for_a_bucket_that_is_away() {
-    let Some(service) = BucketService::moto() else {
+fn s3_outage_blocks_neither_writes_nor_startup() {
+    let Some(service) = S3Service::moto() else {
         return;
     };
-    let wrong = sandbox(&service).with("storage.s3", "bucket", "\"others\"");
-    let refused = wrong.run_to_end();
+    let misconfigured = s3_sandbox(&service).with("storage.s3", "bucket", "\"others\"");
+    let rejection = misconfigured.run_until_exit();
     assert!(
-        refused.output.contains("storage.s3.bucket"),
+        rejection.output.contains("storage.s3.bucket"),
         "{}",
-        refused.output
+        rejection.output
     );
-    let place = sandbox(&service);
-    let node = place.start();
+    let sandbox = s3_sandbox(&service);
+    let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     drop(service);
     let health = || node.client().get("/health");
     for row in 0..10 {
         node.client().write("d", &format!("m v={row} {row}"));
     }
-    wait::until("the bucket's absence", LIMIT, || {
+    wait::until("the bucket's absence", TIMEOUT, || {
         let text = health().text();
         text.contains("files are not being mirrored to S3")
             .then_some(())
@@ -268,52 +268,53 @@ fn nothing_waits_for_a_bucket_that_is_away() {
     assert_eq!(rows[0][1], 10);
     drop(node);
     // The node also starts without the bucket.
-    let node = place.start();
+    let node = sandbox.start();
     assert_eq!(node.client().rows("d", "SELECT count(v) FROM m"), rows);
 }
 
 /// Listing a million objects takes minutes.
 #[test]
-fn a_start_does_not_wait_until_the_bucket_is_listed() {
-    let Some(service) = BucketService::moto() else {
+fn startup_does_not_wait_for_bucket_listing() {
+    let Some(service) = S3Service::moto() else {
         return;
     };
-    let proxy = HttpFaults::start(service.url().trim_start_matches("http://"), 0);
-    proxy.hold_lists(true);
-    let place = sandbox(&service).with("storage.s3", "endpoint", &format!("{:?}", proxy.url()));
-    let node = place.start();
+    let proxy = HttpFaultProxy::start(service.url().trim_start_matches("http://"), 0);
+    proxy.block_lists(true);
+    let sandbox =
+        s3_sandbox(&service).with("storage.s3", "endpoint", &format!("{:?}", proxy.url()));
+    let node = sandbox.start();
     let health = node.client().get("/health").text();
     assert!(!health.contains("slow"), "{health}");
     node.client().run("CREATE DATABASE d");
     node.client().write("d", "m v=1 1700000000000000000");
-    proxy.hold_lists(false);
-    settle(&place, &node, &service);
+    proxy.block_lists(false);
+    wait_for_upload(&sandbox, &node, &service);
 }
 
 /// Once the bucket has accepted the files that filled the disk, the node must accept writes again.
 #[test]
-fn a_disk_that_fills_up_while_the_bucket_is_away_takes_writes_again_after_it() {
-    let Some(service) = BucketService::s3s() else {
+fn disk_filled_during_s3_outage_accepts_writes_afterwards() {
+    let Some(service) = S3Service::s3s() else {
         return;
     };
-    let proxy = HttpFaults::start(service.url().trim_start_matches("http://"), 0);
-    let mut place = sandbox(&service)
+    let proxy = HttpFaultProxy::start(service.url().trim_start_matches("http://"), 0);
+    let mut sandbox = s3_sandbox(&service)
         .with("storage.s3", "endpoint", &format!("{:?}", proxy.url()))
         .with("storage.s3", "cache_max_mb", "0")
         .with("storage", "disk_min_free_mb", "16")
         // Points in memory must have room as long as writes are accepted.
         .with("storage", "cache_max_memory_mb", "16")
         .with("flush", "wal_size_threshold_mb", "8");
-    let _disk = match SmallDisk::mount(&place.path().join("small"), 64) {
+    let _disk = match SmallDisk::mount(&sandbox.path().join("small"), 64) {
         Ok(disk) => disk,
         Err(reason) => return tools::skip("a disk that fills up", &reason),
     };
-    let data = place.path().join("small/data");
-    place.set("storage", "data_dir", &format!("{data:?}"));
-    let node = place.start();
+    let data = sandbox.path().join("small/data");
+    sandbox.set("storage", "data_dir", &format!("{data:?}"));
+    let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
-    proxy.be_away(true);
-    let mut random = Random::new(seed());
+    proxy.set_outage(true);
+    let mut random = SplitMixRng::new(seed());
     let mut written = 0;
     let mut write = || {
         let lines: Vec<String> = (written..written + 1_000)
@@ -327,14 +328,14 @@ fn a_disk_that_fills_up_while_the_bucket_is_away_takes_writes_again_after_it() {
         reply
     };
     // A slow flush also causes 503, before the disk is full.
-    wait::until("a rejection that names the full disk", LIMIT, || {
+    wait::until("a rejection that names the full disk", TIMEOUT, || {
         Some(write()).filter(|reply| reply.status == 503 && reply.text().contains("small/data"))
     });
-    proxy.be_away(false);
-    wait::until("room again", LIMIT, || {
+    proxy.set_outage(false);
+    wait::until("room again", TIMEOUT, || {
         (write().status == 204).then_some(())
     });
-    wait::until("good health", LIMIT, || {
+    wait::until("good health", TIMEOUT, || {
         (node.client().get("/health").status == 200).then_some(())
     });
     let rows = node.client().rows("d", "SELECT count(s) FROM m");
@@ -342,21 +343,24 @@ fn a_disk_that_fills_up_while_the_bucket_is_away_takes_writes_again_after_it() {
 }
 
 #[test]
-fn node_recovered_from_files_starts_with_the_new_prefix_that_it_is_told_to_use() {
-    let Some(service) = BucketService::moto() else {
+fn node_recovered_from_files_starts_with_new_prefix() {
+    let Some(service) = S3Service::moto() else {
         return;
     };
-    let mut place = sandbox(&service);
-    let node = place.start();
+    let mut sandbox = s3_sandbox(&service);
+    let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     node.client().write("d", "m v=1 1");
     node.kill();
-    process_tests::cluster::wipe(place.path(), &["meta"]);
-    let (is_recovered, output) = run_offline(&place, &["recover", "--from", "files"]);
+    process_tests::cluster::wipe(sandbox.path(), &["meta"]);
+    let (is_recovered, output) = run_offline(&sandbox, &["recover", "--from", "files"]);
     assert!(
         is_recovered && output.contains("set a new storage.s3.prefix"),
         "{output}"
     );
-    place.set("storage.s3", "prefix", "\"recovered\"");
-    assert_eq!(place.start().client().rows("d", "SELECT v FROM m").len(), 1);
+    sandbox.set("storage.s3", "prefix", "\"recovered\"");
+    assert_eq!(
+        sandbox.start().client().rows("d", "SELECT v FROM m").len(),
+        1
+    );
 }

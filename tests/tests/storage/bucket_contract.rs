@@ -4,13 +4,13 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::time::Duration;
 
-use process_tests::BucketService;
+use process_tests::S3Service;
 use s3::{Bucket, BucketSettings};
 
 /// More objects than fit on one page of a listing.
-const MANY: usize = 1_100;
+const OBJECT_COUNT: usize = 1_100;
 
-fn settings(service: &BucketService) -> BucketSettings {
+fn settings(service: &S3Service) -> BucketSettings {
     BucketSettings {
         bucket: "files".into(),
         prefix: "a b/".into(),
@@ -28,35 +28,35 @@ fn run<T>(work: impl Future<Output = T>) -> T {
 }
 
 #[test]
-fn objects_are_whole_and_found_by_their_beginning() {
-    for service in BucketService::all() {
+fn objects_round_trip_and_are_listed_by_prefix() {
+    for service in S3Service::all() {
         run(async {
             let bucket = Bucket::open(&settings(&service)).await.unwrap();
-            let odd = "data/x%2Fy/°C (1).parquet";
-            bucket.put(odd, b"0123456789".to_vec()).await.unwrap();
-            assert_eq!(bucket.get(odd).await.unwrap().unwrap(), b"0123456789");
-            assert_eq!(bucket.get_range(odd, 3, 4).await.unwrap(), b"3456");
+            let key = "data/x%2Fy/°C (1).parquet";
+            bucket.put(key, b"0123456789".to_vec()).await.unwrap();
+            assert_eq!(bucket.get(key).await.unwrap().unwrap(), b"0123456789");
+            assert_eq!(bucket.get_range(key, 3, 4).await.unwrap(), b"3456");
             // A range beyond the end must fail, never return fewer bytes.
-            assert!(bucket.get_range(odd, 8, 4).await.is_err());
+            assert!(bucket.get_range(key, 8, 4).await.is_err());
             assert_eq!(bucket.get("data/none").await.unwrap(), None);
 
-            bucket.put(odd, b"anew".to_vec()).await.unwrap();
+            bucket.put(key, b"anew".to_vec()).await.unwrap();
             let listed = bucket.list("data/").await.unwrap();
             assert_eq!(listed.len(), 1);
-            assert_eq!((listed[0].key.as_str(), listed[0].bytes), (odd, 4));
+            assert_eq!((listed[0].key.as_str(), listed[0].bytes), (key, 4));
             assert!(bucket.list("other/").await.unwrap().is_empty());
 
-            bucket.delete(odd).await.unwrap();
+            bucket.delete(key).await.unwrap();
             // Deleting a missing object succeeds, because the response to an earlier attempt may have been lost.
-            bucket.delete(odd).await.unwrap();
-            assert_eq!(bucket.get(odd).await.unwrap(), None);
+            bucket.delete(key).await.unwrap();
+            assert_eq!(bucket.get(key).await.unwrap(), None);
         });
     }
 }
 
 #[test]
-fn large_files_and_long_listings_come_in_parts() {
-    for service in BucketService::all() {
+fn multipart_upload_and_paginated_listing_work() {
+    for service in S3Service::all() {
         run(async {
             let bucket = Bucket::open(&settings(&service)).await.unwrap();
             let directory = tempfile::tempdir().unwrap();
@@ -68,24 +68,24 @@ fn large_files_and_long_listings_come_in_parts() {
             let read = bucket.get("large").await.unwrap().unwrap();
             assert!(read == content, "{} of {bytes} bytes", read.len());
 
-            for number in 0..MANY {
+            for number in 0..OBJECT_COUNT {
                 let key = format!("many/{number}");
                 bucket.put(&key, Vec::new()).await.unwrap();
             }
-            assert_eq!(bucket.list("many/").await.unwrap().len(), MANY);
+            assert_eq!(bucket.list("many/").await.unwrap().len(), OBJECT_COUNT);
         });
     }
 }
 
 /// On a bad connection, transfers fail more often than a large file can be sent in one go.
 #[test]
-fn parts_that_have_arrived_are_not_sent_again() {
-    let Some(service) = BucketService::moto() else {
+fn retried_upload_skips_uploaded_parts() {
+    let Some(service) = S3Service::moto() else {
         return;
     };
     run(async {
         let encrypted = BucketSettings {
-            has_checksums: true,
+            send_checksums: true,
             encryption: "AES256".into(),
             ..settings(&service)
         };
@@ -104,46 +104,46 @@ fn parts_that_have_arrived_are_not_sent_again() {
         rest.extend_from_slice(&content[16 << 20..]);
         std::fs::write(&path, &rest).unwrap();
         bucket
-            .give_up_others("", &|key| key == "kept")
+            .abort_stale_uploads("", &|key| key == "kept")
             .await
             .unwrap();
         bucket.put_file("kept", &path, bytes).await.unwrap();
         assert!(bucket.get("kept").await.unwrap().unwrap() == content);
         bucket.put_file("given up", &path, bytes).await.unwrap();
         assert!(bucket.get("given up").await.unwrap().unwrap() == rest);
-        assert!(!bucket.keeps_versions().await.unwrap());
+        assert!(!bucket.is_versioning_enabled().await.unwrap());
     });
 }
 
 #[test]
-fn whoever_must_change_something_is_told() {
-    for service in BucketService::all() {
+fn wrong_bucket_or_credentials_are_permanent_errors() {
+    for service in S3Service::all() {
         run(async {
-            let elsewhere = BucketSettings {
+            let wrong_bucket = BucketSettings {
                 bucket: "others".into(),
                 ..settings(&service)
             };
-            let bucket = Bucket::open(&elsewhere).await.unwrap();
-            let refused = bucket.list("").await.unwrap_err();
-            assert!(refused.is_final(), "{refused}");
+            let bucket = Bucket::open(&wrong_bucket).await.unwrap();
+            let rejection = bucket.list("").await.unwrap_err();
+            assert!(rejection.is_permanent(), "{rejection}");
         });
     }
     // moto accepts any signature.
-    if let Some(service) = BucketService::s3s() {
+    if let Some(service) = S3Service::s3s() {
         run(async {
-            let stranger = BucketSettings {
+            let wrong_secret = BucketSettings {
                 secret_access_key: "wrong".into(),
                 ..settings(&service)
             };
-            let bucket = Bucket::open(&stranger).await.unwrap();
-            let refused = bucket.put("x", Vec::new()).await.unwrap_err();
-            assert!(refused.is_final(), "{refused}");
+            let bucket = Bucket::open(&wrong_secret).await.unwrap();
+            let rejection = bucket.put("x", Vec::new()).await.unwrap_err();
+            assert!(rejection.is_permanent(), "{rejection}");
         });
     }
 }
 
 /// Answers a single request like services that deviate from Amazon's.
-fn odd_service(status: &'static str, body: &'static str) -> String {
+fn nonstandard_service(status: &'static str, body: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
@@ -158,7 +158,7 @@ fn odd_service(status: &'static str, body: &'static str) -> String {
 }
 
 #[test]
-fn services_that_say_it_in_other_words_are_understood() {
+fn nonstandard_s3_responses_are_understood() {
     let open = |url: String| async move {
         let settings = BucketSettings {
             bucket: "files".into(),
@@ -173,11 +173,11 @@ fn services_that_say_it_in_other_words_are_understood() {
     run(async {
         // Google's response to the deletion of a missing object.
         let missing = "<Error><Code>NoSuchKey</Code><Message>no</Message></Error>";
-        let bucket = open(odd_service("404 Not Found", missing)).await;
+        let bucket = open(nonstandard_service("404 Not Found", missing)).await;
         bucket.delete("gone").await.unwrap();
         let last = "<ListBucketResult><IsTruncated>false</IsTruncated><NextContinuationToken/>\
                     <Contents><Key>a</Key><Size>1</Size></Contents></ListBucketResult>";
-        let bucket = open(odd_service("200 OK", last)).await;
+        let bucket = open(nonstandard_service("200 OK", last)).await;
         assert_eq!(bucket.list("").await.unwrap().len(), 1);
     });
 }

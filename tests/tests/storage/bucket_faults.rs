@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
-use process_tests::http_faults::HttpFaults;
-use process_tests::random::{Random, seeds};
-use process_tests::{BucketService, Client, Node, Sandbox, wait};
+use process_tests::http_faults::HttpFaultProxy;
+use process_tests::random::{SplitMixRng, seeds};
+use process_tests::{Client, Node, S3Service, Sandbox, wait};
 use serde_json::Value;
 
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 const STEPS: usize = 40;
 const HOSTS: usize = 6;
 const DAYS: u64 = 4;
@@ -19,7 +19,7 @@ const DAYS: u64 = 4;
 /// Values by host and time.
 type Points = BTreeMap<(usize, u64), u64>;
 
-fn write(client: &Client, random: &mut Random, points: &mut Points) {
+fn write(client: &Client, random: &mut SplitMixRng, points: &mut Points) {
     let mut lines = Vec::new();
     for _ in 0..200 {
         let host = random.below(HOSTS);
@@ -42,56 +42,57 @@ fn expected(points: &Points) -> Vec<[u64; 2]> {
 }
 
 /// The same values as returned by a node; `None` if it reports an error.
-fn answered(client: &Client) -> Option<Vec<[u64; 2]>> {
+fn query_totals(client: &Client) -> Option<Vec<[u64; 2]>> {
     let query = "SELECT count(v), sum(v) FROM m GROUP BY h";
-    let answer = client.try_query("d", query).ok()?.json();
-    let result = &answer["results"][0];
-    if !result["error"].is_null() || !answer["error"].is_null() {
+    let response = client.try_query("d", query).ok()?.json();
+    let result = &response["results"][0];
+    if !result["error"].is_null() || !response["error"].is_null() {
         return None;
     }
     let series = result["series"].as_array().map_or(&[][..], Vec::as_slice);
-    let numbers = |one: &Value| {
-        let row = &one["values"][0];
+    let numbers = |entry: &Value| {
+        let row = &entry["values"][0];
         [row[1].as_u64().unwrap(), row[2].as_u64().unwrap()]
     };
     Some(series.iter().map(numbers).collect())
 }
 
 /// Waits until the bucket contains exactly the files of the node, without corruption.
-fn settle(place: &Sandbox, node: &Node) {
-    let config = place.write_config().display().to_string();
-    let asked = ["inspect", "bucket", "--read", "--json", "--config", &config];
+fn wait_for_upload(sandbox: &Sandbox, node: &Node) {
+    let config = sandbox.write_config().display().to_string();
+    let arguments = ["inspect", "bucket", "--read", "--json", "--config", &config];
     let mut last = String::new();
-    let settled = wait::within(LIMIT, || {
+    let synced = wait::within(TIMEOUT, || {
         let metrics = node.client().get("/metrics").text();
         let is_flushed = metrics.contains("\nhyperbytedb_memtable_bytes 0\n");
-        let here = place.data_files(".parquet").len() + place.data_files(".parquet.away").len();
-        let shown = place.command(&asked).output().ok()?;
-        last = format!("{is_flushed}, {here} files here, {shown:?}");
-        let report: Value = serde_json::from_slice(&shown.stdout).ok()?;
-        let is_whole = shown.status.success() && report["others"] == 0;
-        (is_flushed && is_whole && report["files"] == here).then_some(())
+        let file_count =
+            sandbox.data_files(".parquet").len() + sandbox.data_files(".parquet.away").len();
+        let output = sandbox.command(&arguments).output().ok()?;
+        last = format!("{is_flushed}, {file_count} files here, {output:?}");
+        let report: Value = serde_json::from_slice(&output.stdout).ok()?;
+        let is_complete = output.status.success() && report["others"] == 0;
+        (is_flushed && is_complete && report["files"] == file_count).then_some(())
     });
     assert!(
-        settled.is_some(),
+        synced.is_some(),
         "not all files in the bucket, or others: {last}"
     );
 }
 
-fn live(seed: u64) {
+fn run_seed(seed: u64) {
     let service = match seed % 2 {
-        0 => BucketService::moto(),
-        _ => BucketService::s3s(),
+        0 => S3Service::moto(),
+        _ => S3Service::s3s(),
     };
     let Some(service) = service else {
         return;
     };
-    let mut random = Random::new(seed);
+    let mut random = SplitMixRng::new(seed);
     let target = service.url().strip_prefix("http://").unwrap();
-    let proxy = HttpFaults::start(target, seed);
+    let proxy = HttpFaultProxy::start(target, seed);
     let cache_max_mb = ["0", "1", "10240"][random.below(3)];
     let upload_after = ["\"0s\"", "\"1h\""][random.below(2)];
-    let place = service
+    let sandbox = service
         .configure(Sandbox::new())
         .with("flush", "interval_secs", "1")
         .with("storage", "backend", "\"s3\"")
@@ -100,10 +101,10 @@ fn live(seed: u64) {
         .with("storage.s3", "cache_max_mb", cache_max_mb)
         .with("storage.s3", "upload_after", upload_after)
         .with("storage.s3", "delete_after", "\"1s\"");
-    let mut node = place.start();
+    let mut node = sandbox.start();
     node.client().run("CREATE DATABASE d");
-    proxy.fail(true);
-    let (mut points, mut looked) = (Points::new(), 0);
+    proxy.enable_faults(true);
+    let (mut points, mut checked_queries) = (Points::new(), 0);
     for _ in 0..STEPS {
         write(node.client(), &mut random, &mut points);
         match random.below(12) {
@@ -111,50 +112,53 @@ fn live(seed: u64) {
                 let host = random.below(HOSTS);
                 let delete = format!("DELETE FROM m WHERE h = 'h{host}'");
                 let _deleted = node.client().query("d", &delete);
-                points.retain(|(own, _), _| *own != host);
+                points.retain(|(point_host, _), _| *point_host != host);
             }
             1 => {
                 node.kill();
-                node = place.start();
+                node = sandbox.start();
             }
-            2..=4 => wait::until("it is flushed", LIMIT, || {
+            2..=4 => wait::until("it is flushed", TIMEOUT, || {
                 let metrics = node.client().get("/metrics").text();
                 let is_flushed = metrics.contains("\nhyperbytedb_memtable_bytes 0\n");
                 is_flushed.then_some(())
             }),
             5..=7 => {
-                if let Some(answer) = answered(node.client()) {
-                    assert_eq!(answer, expected(&points), "TEST_SEED={seed}");
-                    looked += 1;
+                if let Some(totals) = query_totals(node.client()) {
+                    assert_eq!(totals, expected(&points), "TEST_SEED={seed}");
+                    checked_queries += 1;
                 }
             }
             _ => {}
         }
     }
-    proxy.fail(false);
-    settle(&place, &node);
-    assert_eq!(answered(node.client()), Some(expected(&points)));
+    proxy.enable_faults(false);
+    wait_for_upload(&sandbox, &node);
+    assert_eq!(query_totals(node.client()), Some(expected(&points)));
     node.kill();
     for directory in ["data", "wal", "meta"] {
-        fs::remove_dir_all(place.path().join(directory)).unwrap();
+        fs::remove_dir_all(sandbox.path().join(directory)).unwrap();
     }
-    let config = place.write_config().display().to_string();
-    let mut recover = place.command(&["recover", "--from", "s3", "--config", &config]);
+    let config = sandbox.write_config().display().to_string();
+    let mut recover = sandbox.command(&["recover", "--from", "s3", "--config", &config]);
     let recovered = recover.output().unwrap();
     assert!(recovered.status.success(), "{recovered:?}");
-    let node = place.start();
-    assert_eq!(answered(node.client()), Some(expected(&points)));
+    let node = sandbox.start();
+    assert_eq!(query_totals(node.client()), Some(expected(&points)));
     let (requests, failed) = proxy.counts();
-    assert!(failed > 0 && looked > 0, "TEST_SEED={seed} shows nothing");
+    assert!(
+        failed > 0 && checked_queries > 0,
+        "TEST_SEED={seed} shows nothing"
+    );
     eprintln!(
-        "TEST_SEED={seed}: {failed} of {requests} requests failed; {looked} answers meanwhile, all right"
+        "TEST_SEED={seed}: {failed} of {requests} requests failed; {checked_queries} answers meanwhile, all right"
     );
 }
 
 #[test]
-fn whatever_the_bucket_does_nothing_is_lost_and_no_answer_is_wrong() {
+fn s3_faults_cause_no_loss_or_wrong_results() {
     for seed in seeds("BUCKET_SEEDS", 2) {
         eprintln!("TEST_SEED={seed}");
-        live(seed);
+        run_seed(seed);
     }
 }

@@ -11,26 +11,26 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use process_tests::node::{files_below, kill_and_reap};
-use process_tests::random::{Random, seed};
+use process_tests::node::{find_files, kill_and_reap};
+use process_tests::random::{SplitMixRng, seed};
 use process_tests::{Client, Node, Sandbox, setting, wait};
 use serde_json::json;
 
 const WRITERS: u64 = 4;
-const BATCH_MAX: u64 = 60;
+const MAX_BATCH_POINTS: u64 = 60;
 /// Points are spread over several days, so that a flush writes several files.
 const DAYS: u64 = 3;
 const DAY_NS: u64 = 86_400_000_000_000;
 const FIRST_NS: u64 = 1_600_000_000_000_000_000;
 /// The time limit for the moment of the kill.
-const MOMENT_LIMIT: Duration = Duration::from_secs(20);
+const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The time of a point by its number. No two points have the same time.
-fn time_of(number: u64) -> u64 {
+fn point_time(number: u64) -> u64 {
     FIRST_NS + (number % DAYS) * DAY_NS + number
 }
 
-fn number_of(time: u64) -> u64 {
+fn point_number(time: u64) -> u64 {
     // Numbers are much smaller than the nanoseconds of a day.
     (time - FIRST_NS) % DAY_NS
 }
@@ -40,7 +40,7 @@ fn lines(writer: u64, numbers: std::ops::Range<u64>) -> String {
         .map(|n| {
             format!(
                 "crash,writer=w{writer} v={n}i,half={n}.5,name=\"n{n}\" {}\n",
-                time_of(n)
+                point_time(n)
             )
         })
         .collect()
@@ -52,55 +52,59 @@ struct Ledger {
     next: AtomicU64,
     acknowledged: std::sync::Mutex<BTreeSet<u64>>,
     /// The number of points acknowledged in this round.
-    of_round: AtomicU64,
+    round_points: AtomicU64,
 }
 
 /// Writes batches of new points until the server is gone.
-fn write_until_it_ends(
+fn write_until_killed(
     client: &Client,
     ledger: &Ledger,
     writer: u64,
-    random: &mut Random,
+    random: &mut SplitMixRng,
     stop: &AtomicBool,
 ) {
     while !stop.load(Ordering::Relaxed) {
-        let size = random.between(1, BATCH_MAX);
+        let size = random.between(1, MAX_BATCH_POINTS);
         let first = ledger.next.fetch_add(size, Ordering::Relaxed);
         match client.try_write("crash", &lines(writer, first..first + size)) {
-            Err(_gone) => return,
+            Err(_disconnected) => return,
             Ok(reply) => {
                 assert_eq!(reply.status, 204, "{}", reply.text());
                 let mut acknowledged = ledger.acknowledged.lock().expect("the ledger");
                 acknowledged.extend(first..first + size);
-                ledger.of_round.fetch_add(size, Ordering::Relaxed);
+                ledger.round_points.fetch_add(size, Ordering::Relaxed);
             }
         }
     }
 }
 
 /// Waits for the moment of the kill: after a number of points, or shortly after a flush was observed.
-fn await_moment(sandbox: &Sandbox, ledger: &Ledger, random: &mut Random) -> &'static str {
+fn wait_for_kill_moment(
+    sandbox: &Sandbox,
+    ledger: &Ledger,
+    random: &mut SplitMixRng,
+) -> &'static str {
     let moment = match random.between(0, 2) {
         0 => {
             let points = random.between(1, 4_000);
-            wait::until("points of the round", MOMENT_LIMIT, || {
-                (ledger.of_round.load(Ordering::Relaxed) >= points).then_some(())
+            wait::until("points of the round", KILL_TIMEOUT, || {
+                (ledger.round_points.load(Ordering::Relaxed) >= points).then_some(())
             });
             "after some points"
         }
         1 => {
-            let known = sandbox.data_files(".parquet").len();
-            wait::until("a new file", MOMENT_LIMIT, || {
-                (sandbox.data_files(".parquet").len() != known).then_some(())
+            let file_count = sandbox.data_files(".parquet").len();
+            wait::until("a new file", KILL_TIMEOUT, || {
+                (sandbox.data_files(".parquet").len() != file_count).then_some(())
             });
             "after a file appeared"
         }
         _ => {
             // A flush is short, so missing it is not a failure.
-            let seen = wait::within(Duration::from_secs(2), || {
+            let temp_file = wait::within(Duration::from_secs(2), || {
                 (!sandbox.data_files(".tmp").is_empty()).then_some(())
             });
-            if seen.is_some() {
+            if temp_file.is_some() {
                 "while a file is written"
             } else {
                 "after two seconds"
@@ -119,9 +123,9 @@ fn check(node: &Node, ledger: &Ledger) -> usize {
     let mut stored = BTreeMap::new();
     for row in &rows {
         let time = row[0].as_u64().expect("a time");
-        let number = number_of(time);
+        let number = point_number(time);
         assert!(
-            number < sent && time == time_of(number),
+            number < sent && time == point_time(number),
             "never sent: {row:?}"
         );
         assert_eq!(
@@ -168,23 +172,22 @@ fn acknowledged_points_survive_kill_9() {
         .with("flush", "interval_secs", "1")
         .with("flush", "wal_size_threshold_mb", "1")
         .with("storage", "cache_max_memory_mb", "64");
-    let mut random = Random::new(seed());
+    let mut random = SplitMixRng::new(seed());
     let ledger = Ledger::default();
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE crash");
-    for round in 0..setting::number("CRASH_ROUNDS", 10) {
-        ledger.of_round.store(0, Ordering::Relaxed);
+    for round in 0..setting::env_number("CRASH_ROUNDS", 10) {
+        ledger.round_points.store(0, Ordering::Relaxed);
         let stop = AtomicBool::new(false);
         let mut moment = "";
         std::thread::scope(|scope| {
             for writer in 0..WRITERS {
                 let client = Client::new(node.url());
-                let mut random = Random::new(random.between(0, u64::MAX - 1));
+                let mut random = SplitMixRng::new(random.between(0, u64::MAX - 1));
                 let (ledger, stop) = (&ledger, &stop);
-                scope
-                    .spawn(move || write_until_it_ends(&client, ledger, writer, &mut random, stop));
+                scope.spawn(move || write_until_killed(&client, ledger, writer, &mut random, stop));
             }
-            moment = await_moment(&sandbox, &ledger, &mut random);
+            moment = wait_for_kill_moment(&sandbox, &ledger, &mut random);
             node.kill();
             stop.store(true, Ordering::Relaxed);
         });
@@ -196,7 +199,7 @@ fn acknowledged_points_survive_kill_9() {
         }
         node = sandbox.start();
         let stored = check(&node, &ledger);
-        let acknowledged = ledger.of_round.load(Ordering::Relaxed);
+        let acknowledged = ledger.round_points.load(Ordering::Relaxed);
         eprintln!(
             "round {round}: killed {moment}, {acknowledged} points acknowledged, {stored} in all"
         );
@@ -211,8 +214,8 @@ fn acknowledged_points_survive_kill_9() {
 }
 
 /// The WAL's newest `.log` file, which contains the last writes.
-fn newest_log(sandbox: &Sandbox) -> PathBuf {
-    let logs = files_below(&sandbox.wal_dir(), ".log");
+fn newest_wal_file(sandbox: &Sandbox) -> PathBuf {
+    let logs = find_files(&sandbox.wal_dir(), ".log");
     let number = |path: &PathBuf| -> u64 {
         let name = path
             .file_stem()
@@ -225,7 +228,7 @@ fn newest_log(sandbox: &Sandbox) -> PathBuf {
 }
 
 /// Corrupts the end of a file as a power loss could: truncates it or overwrites it with garbage.
-fn tear(path: &PathBuf, random: &mut Random) -> String {
+fn tear_tail(path: &PathBuf, random: &mut SplitMixRng) -> String {
     let length = fs::metadata(path).expect("the log").len();
     assert!(length > 0, "{} is empty", path.display());
     let bytes = random.between(1, length.min(20_000));
@@ -262,19 +265,19 @@ fn stored_prefix(node: &Node) -> u64 {
 
 /// Without fsync, a power loss may lose writes, but only the newest ones, and the node must start and continue.
 #[test]
-fn a_torn_log_keeps_a_prefix_of_the_writes() {
+fn torn_wal_keeps_prefix_of_writes() {
     let sandbox =
         Sandbox::new()
             .with("wal", "sync", "\"off\"")
             .with("flush", "interval_secs", "3600");
-    let mut random = Random::new(seed());
+    let mut random = SplitMixRng::new(seed());
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE crash");
     let mut next = 0;
-    for round in 0..setting::number("CRASH_ROUNDS", 10).div_ceil(2) {
+    for round in 0..setting::env_number("CRASH_ROUNDS", 10).div_ceil(2) {
         let mut written = next;
         for _ in 0..random.between(20, 200) {
-            let size = random.between(1, BATCH_MAX);
+            let size = random.between(1, MAX_BATCH_POINTS);
             node.client()
                 .write("crash", &lines(0, written..written + size));
             written += size;
@@ -283,15 +286,15 @@ fn a_torn_log_keeps_a_prefix_of_the_writes() {
         // A kill alone loses nothing.
         node = sandbox.start();
         assert_eq!(stored_prefix(&node), written);
-        let more = random.between(1, BATCH_MAX);
+        let extra = random.between(1, MAX_BATCH_POINTS);
         node.client()
-            .write("crash", &lines(0, written..written + more));
-        written += more;
+            .write("crash", &lines(0, written..written + extra));
+        written += extra;
         node.kill();
-        let damage = tear(&newest_log(&sandbox), &mut random);
+        let corruption = tear_tail(&newest_wal_file(&sandbox), &mut random);
         node = sandbox.start();
         next = stored_prefix(&node);
-        eprintln!("round {round}: {damage}, {next} of {written} points left");
+        eprintln!("round {round}: {corruption}, {next} of {written} points left");
         assert!(next <= written);
     }
 }

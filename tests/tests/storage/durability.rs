@@ -8,13 +8,13 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use process_tests::tools::{Running, cannot_run, program, start};
+use process_tests::tools::{ChildGuard, cannot_run, program, start};
 use process_tests::{Node, Sandbox, wait};
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Traces the system calls of a node; `None` if this is not permitted.
-fn trace(test: &str, sandbox: &Sandbox, node: &Node) -> Option<Running> {
+fn trace(test: &str, sandbox: &Sandbox, node: &Node) -> Option<ChildGuard> {
     let strace = match program("strace", "strace") {
         Ok(strace) => strace,
         Err(reason) => {
@@ -32,7 +32,7 @@ fn trace(test: &str, sandbox: &Sandbox, node: &Node) -> Option<Running> {
         .stdin(Stdio::null());
     let log = sandbox.path().join("strace.log");
     let running = start(&mut command, &log);
-    let attached = wait::within(LIMIT, || {
+    let attached = wait::within(TIMEOUT, || {
         let text = fs::read_to_string(&log).unwrap_or_default();
         text.contains("attached").then_some(())
     });
@@ -56,25 +56,25 @@ fn lines(sandbox: &Sandbox) -> Vec<String> {
 }
 
 /// The first line at or after `from` that matches the predicate.
-fn find(lines: &[String], from: usize, is_meant: impl Fn(&str) -> bool) -> Option<usize> {
-    let place = lines[from..].iter().position(|line| is_meant(line))?;
-    Some(from + place)
+fn find(lines: &[String], from: usize, predicate: impl Fn(&str) -> bool) -> Option<usize> {
+    let offset = lines[from..].iter().position(|line| predicate(line))?;
+    Some(from + offset)
 }
 
 /// Returns true if a line starts the sync of a path in a directory.
-fn is_sync(line: &str, below: &Path, ends: &str) -> bool {
+fn is_sync(line: &str, directory: &Path, suffix: &str) -> bool {
     let synced = line.contains(" fsync(") || line.contains(" fdatasync(");
     let path = line
         .split_once('<')
         .and_then(|(_, rest)| rest.split_once('>'));
     synced
         && path.is_some_and(|(path, _)| {
-            path.starts_with(&*below.to_string_lossy()) && path.ends_with(ends)
+            path.starts_with(&*directory.to_string_lossy()) && path.ends_with(suffix)
         })
 }
 
 #[test]
-fn the_log_is_synced_between_a_write_and_its_204() {
+fn wal_is_synced_before_write_is_acknowledged() {
     let sandbox = Sandbox::new().with("flush", "interval_secs", "3600");
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -89,17 +89,17 @@ fn the_log_is_synced_between_a_write_and_its_204() {
     for round in 0..3 {
         let before = lines(&sandbox).len();
         node.client().write("d", &format!("m v={round}i {round}"));
-        let answered = wait::until("the answer in the trace", LIMIT, || {
+        let traced = wait::until("the answer in the trace", TIMEOUT, || {
             let lines = lines(&sandbox);
-            find(&lines, before, |line| line.contains("HTTP/1.1 204")).map(|at| (lines, at))
+            find(&lines, before, |line| line.contains("HTTP/1.1 204")).map(|index| (lines, index))
         });
-        let (lines, answer) = answered;
+        let (lines, response) = traced;
         let request = find(&lines, before, |line| line.contains("POST /write"));
         let request = request.expect("the request in the trace");
         let sync = find(&lines, request, |line| is_sync(line, &wal, ".log"));
         let sync = sync.unwrap_or_else(|| panic!("no sync of the log:\n{}", lines.join("\n")));
         assert!(
-            request < sync && sync < answer,
+            request < sync && sync < response,
             "answered before the sync:\n{}",
             lines[before..].join("\n")
         );
@@ -107,7 +107,7 @@ fn the_log_is_synced_between_a_write_and_its_204() {
 }
 
 #[test]
-fn wal_is_synced_by_interval_although_writes_never_pause() {
+fn interval_mode_syncs_wal_under_continuous_writes() {
     let sandbox = Sandbox::new()
         .with("flush", "interval_secs", "3600")
         .with("wal", "sync", "\"interval\"")
@@ -118,7 +118,7 @@ fn wal_is_synced_by_interval_although_writes_never_pause() {
     let Some(_strace) = trace("wal_is_synced_by_interval", &sandbox, &node) else {
         return;
     };
-    wait::until("three syncs of the WAL", LIMIT, || {
+    wait::until("three syncs of the WAL", TIMEOUT, || {
         node.client().write("d", "m v=1");
         let lines = lines(&sandbox);
         let syncs = lines.iter().filter(|line| is_sync(line, &wal, ".log"));
@@ -127,7 +127,7 @@ fn wal_is_synced_by_interval_although_writes_never_pause() {
 }
 
 #[test]
-fn files_and_their_names_are_synced_before_the_catalog_has_them() {
+fn files_and_directories_are_synced_before_catalog_commit() {
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1");
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -138,19 +138,19 @@ fn files_and_their_names_are_synced_before_the_catalog_has_them() {
         return;
     };
     node.client().write("d", "m v=1i 1\nn v=1i 86400000000000");
-    let lines = wait::until("two files and the catalog", LIMIT, || {
+    let lines = wait::until("two files and the catalog", TIMEOUT, || {
         let lines = lines(&sandbox);
         let renamed = lines.iter().filter(|line| is_rename(line)).count();
         let last = lines.iter().rposition(|line| is_rename(line))?;
         let committed = find(&lines, last, |line| is_sync(line, &meta, ".log"));
         (renamed == 2 && committed.is_some()).then_some(lines)
     });
-    let places: Vec<usize> = (0..lines.len())
-        .filter(|at| is_rename(&lines[*at]))
+    let renames: Vec<usize> = (0..lines.len())
+        .filter(|index| is_rename(&lines[*index]))
         .collect();
-    let last = places[places.len() - 1];
+    let last = renames[renames.len() - 1];
     let committed = find(&lines, last, |line| is_sync(line, &meta, ".log")).expect("a commit");
-    for rename in places {
+    for rename in renames {
         let file = renamed_from(&lines[rename]);
         let before = lines[..rename].iter();
         let synced = before
@@ -162,16 +162,16 @@ fn files_and_their_names_are_synced_before_the_catalog_has_them() {
         );
         let mut directory = Path::new(&file).parent().expect("a directory");
         loop {
-            let is_it = |line: &str| {
+            let is_directory_sync = |line: &str| {
                 let path = line
                     .split_once('<')
                     .and_then(|(_, rest)| rest.split_once('>'));
                 let is_directory = path.is_some_and(|(path, _)| Path::new(path) == directory);
                 is_sync(line, directory, "") && is_directory
             };
-            let synced = find(&lines, rename, is_it);
+            let synced = find(&lines, rename, is_directory_sync);
             assert!(
-                synced.is_some_and(|at| at < committed),
+                synced.is_some_and(|index| index < committed),
                 "{} is not synced before the catalog is",
                 directory.display()
             );

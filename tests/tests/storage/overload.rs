@@ -6,124 +6,134 @@ use std::time::{Duration, Instant};
 
 use process_tests::disk::SmallDisk;
 use process_tests::node::quoted;
-use process_tests::raw::{Raw, RawReply};
+use process_tests::raw::{RawConnection, RawReply};
 use process_tests::{Client, Node, Sandbox, setting, tools, wait};
 use serde_json::{Value, json};
 
 /// The number of points in a write.
 const POINTS: u64 = 500;
 /// The number of connections that can write at full speed without refusals.
-const SUSTAINABLE: usize = 4;
+const SUSTAINABLE_WRITERS: usize = 4;
 /// The factor by which the load exceeds this.
-const FACTOR: usize = 20;
+const OVERLOAD_FACTOR: usize = 20;
 /// The memory that a node may use under load, for memtables, bodies and the engine.
-const RESIDENT_BYTES_MAX: u64 = 2 << 30;
+const MAX_RESIDENT_BYTES: u64 = 2 << 30;
 /// The number of slow senders, in addition to idle connections.
-const SLOW: usize = 500;
+const SLOW_SENDERS: usize = 500;
 
 /// The responses that the writers received.
 #[derive(Debug, Default)]
-struct Told {
+struct WriteCounters {
     accepted: AtomicU64,
-    refused: AtomicU64,
+    rejected: AtomicU64,
     next: AtomicU64,
 }
 
-fn is_refusal(reply: &RawReply) -> bool {
+fn is_overload_rejection(reply: &RawReply) -> bool {
     let body: Value = serde_json::from_str(&reply.body).unwrap_or_default();
     reply.status == 503 && !reply.header("retry-after").is_empty() && body["error"].is_string()
 }
 
 /// Writes batches with distinct times until told to stop.
-fn write_on(address: &str, told: &Told, stop: &AtomicBool) {
-    let mut connection = Raw::connect(address).expect("a connection");
+fn write_until_stopped(address: &str, counters: &WriteCounters, stop: &AtomicBool) {
+    let mut connection = RawConnection::connect(address).expect("a connection");
     while !stop.load(Ordering::Relaxed) {
-        let batch = told.next.fetch_add(1, Ordering::Relaxed);
+        let batch = counters.next.fetch_add(1, Ordering::Relaxed);
         let mut body = String::new();
         for point in batch * POINTS..(batch + 1) * POINTS {
             body.push_str(&format!("load,host=h{} v={point} {point}\n", point % 100));
         }
         let reply = connection
-            .ask("POST", "/write?db=db", &body)
+            .request("POST", "/write?db=db", &body)
             .expect("an answer");
         if reply.status == 204 {
-            told.accepted.fetch_add(1, Ordering::Relaxed);
+            counters.accepted.fetch_add(1, Ordering::Relaxed);
         } else {
-            assert!(is_refusal(&reply), "{reply:?}");
-            told.refused.fetch_add(1, Ordering::Relaxed);
+            assert!(is_overload_rejection(&reply), "{reply:?}");
+            counters.rejected.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
 
 /// Runs writers for a while and checks the health of the node at the same time. Returns the sorted latencies of the
 /// health checks.
-fn load(node: &Node, told: &Told, writers: usize, length: Duration) -> Vec<Duration> {
+fn load(
+    node: &Node,
+    counters: &WriteCounters,
+    writers: usize,
+    duration: Duration,
+) -> Vec<Duration> {
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         for _ in 0..writers {
-            scope.spawn(|| write_on(node.address(), told, &stop));
+            scope.spawn(|| write_until_stopped(node.address(), counters, &stop));
         }
-        let mut times = Vec::new();
-        let mut connection = Raw::connect(node.address()).expect("a connection");
-        let began = Instant::now();
-        while began.elapsed() < length {
-            let asked = Instant::now();
-            let reply = connection.ask("GET", "/health", "").expect("an answer");
-            times.push(asked.elapsed());
+        let mut latencies = Vec::new();
+        let mut connection = RawConnection::connect(node.address()).expect("a connection");
+        let start = Instant::now();
+        while start.elapsed() < duration {
+            let request_start = Instant::now();
+            let reply = connection.request("GET", "/health", "").expect("an answer");
+            latencies.push(request_start.elapsed());
             assert_eq!(reply.status, 200, "{}", reply.body);
             std::thread::park_timeout(Duration::from_millis(5));
         }
         stop.store(true, Ordering::Relaxed);
-        times.sort();
-        times
+        latencies.sort();
+        latencies
     })
 }
 
 #[test]
-fn twenty_times_the_sustainable_load_is_refused_in_part_and_nothing_is_lost() {
+fn overload_is_partly_rejected_without_loss() {
     // Fewer slots than there are writers, on any machine.
     let sandbox = Sandbox::new()
         .with("server", "max_concurrent_requests", "8")
         .with("server", "request_queue_timeout_ms", "20");
-    let refused = overload(&sandbox, SUSTAINABLE * FACTOR);
-    assert!(refused > 0);
+    let rejected = overload(&sandbox, SUSTAINABLE_WRITERS * OVERLOAD_FACTOR);
+    assert!(rejected > 0);
 }
 
 /// It depends on the machine whether requests are refused.
 #[test]
 #[ignore = "takes all of the machine: OVERLOAD_SECONDS=60, -- --ignored --nocapture"]
-fn twenty_times_the_sustainable_load_against_the_default_limits() {
-    overload(&Sandbox::new(), SUSTAINABLE * FACTOR);
+fn overload_with_default_limits_loses_nothing() {
+    overload(&Sandbox::new(), SUSTAINABLE_WRITERS * OVERLOAD_FACTOR);
 }
 
 /// Runs `writers` writers against a node and returns the number of refused batches.
 fn overload(sandbox: &Sandbox, writers: usize) -> u64 {
-    let seconds = setting::number("OVERLOAD_SECONDS", 3);
+    let seconds = setting::env_number("OVERLOAD_SECONDS", 3);
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
-    let told = Told::default();
-    load(&node, &told, SUSTAINABLE, Duration::from_secs(1));
-    let sustainable = told.accepted.load(Ordering::Relaxed);
-    let times = load(&node, &told, writers, Duration::from_secs(seconds));
-    let p99 = times[times.len() * 99 / 100];
-    let accepted = told.accepted.load(Ordering::Relaxed);
-    let refused = told.refused.load(Ordering::Relaxed);
+    let counters = WriteCounters::default();
+    load(
+        &node,
+        &counters,
+        SUSTAINABLE_WRITERS,
+        Duration::from_secs(1),
+    );
+    let sustainable = counters.accepted.load(Ordering::Relaxed);
+    let latencies = load(&node, &counters, writers, Duration::from_secs(seconds));
+    let p99 = latencies[latencies.len() * 99 / 100];
+    let accepted = counters.accepted.load(Ordering::Relaxed);
+    let rejected = counters.rejected.load(Ordering::Relaxed);
     let resident = node.resident_bytes();
     eprintln!(
-        "{SUSTAINABLE} writers: {sustainable} batches/s; {writers} writers for {seconds} s: {} accepted, {refused} refused; /health p99 {p99:?}, longest {:?}, {} times; {} MiB resident",
+        "{SUSTAINABLE_WRITERS} writers: {sustainable} batches/s; {writers} writers for {seconds} s: {} accepted, {rejected} refused; /health p99 {p99:?}, longest {:?}, {} times; {} MiB resident",
         accepted - sustainable,
-        times[times.len() - 1],
-        times.len(),
+        latencies[latencies.len() - 1],
+        latencies.len(),
         resident >> 20
     );
     assert!(accepted > sustainable);
     assert!(p99 < Duration::from_millis(100), "{p99:?}");
-    assert!(resident < RESIDENT_BYTES_MAX, "{resident}");
+    assert!(resident < MAX_RESIDENT_BYTES, "{resident}");
     let stored = node.client().rows("db", "SELECT count(v) FROM load");
     // Refused batches were never started, so nothing of them is stored.
     assert_eq!(stored[0][1], json!(accepted * POINTS));
     node.stop();
-    refused
+    rejected
 }
 
 /// The number of files that this process may open.
@@ -138,19 +148,19 @@ fn open_files() -> usize {
 
 #[test]
 fn idle_connections_and_slow_senders_do_not_stop_service() {
-    let wanted = 10_000.min(open_files().saturating_sub(SLOW + 200));
+    let idle_count = 10_000.min(open_files().saturating_sub(SLOW_SENDERS + 200));
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
     let mut idle = Vec::new();
-    for _ in 0..wanted {
-        idle.push(Raw::connect(node.address()).unwrap());
+    for _ in 0..idle_count {
+        idle.push(RawConnection::connect(node.address()).unwrap());
     }
     let mut slow = Vec::new();
-    for at in 0..SLOW {
-        let mut sender = Raw::connect(node.address()).unwrap();
+    for index in 0..SLOW_SENDERS {
+        let mut sender = RawConnection::connect(node.address()).unwrap();
         // Half of the clients stop within the head, the others within the body.
-        let part = match at % 2 {
+        let part = match index % 2 {
             0 => "POST /write?db=db HTTP/1.1\r\nHost: te",
             _ => "POST /write?db=db HTTP/1.1\r\nHost: test\r\nContent-Length: 1000000\r\n\r\nm v=",
         };
@@ -159,16 +169,16 @@ fn idle_connections_and_slow_senders_do_not_stop_service() {
     }
     // The sandbox's client has been idle for longest, so its connection is closed to make room.
     let client = Client::new(node.url());
-    let began = Instant::now();
+    let start = Instant::now();
     let mut longest = Duration::ZERO;
-    for at in 0..100 {
-        let asked = Instant::now();
-        client.write("db", &format!("m v=1 {at}"));
-        longest = longest.max(asked.elapsed());
+    for index in 0..100 {
+        let request_start = Instant::now();
+        client.write("db", &format!("m v=1 {index}"));
+        longest = longest.max(request_start.elapsed());
     }
     eprintln!(
-        "beside {wanted} idle connections and {SLOW} slow senders: 100 writes in {:?}, the slowest in {longest:?}; {} MiB resident",
-        began.elapsed(),
+        "beside {idle_count} idle connections and {SLOW_SENDERS} slow senders: 100 writes in {:?}, the slowest in {longest:?}; {} MiB resident",
+        start.elapsed(),
         node.resident_bytes() >> 20
     );
     assert!(longest < Duration::from_secs(1), "{longest:?}");
@@ -177,100 +187,105 @@ fn idle_connections_and_slow_senders_do_not_stop_service() {
         json!(100)
     );
     // New connections are accepted, too.
-    let mut fresh = Raw::connect(node.address()).unwrap();
-    assert_eq!(fresh.ask("GET", "/ping", "").unwrap().status, 204);
+    let mut fresh = RawConnection::connect(node.address()).unwrap();
+    assert_eq!(fresh.request("GET", "/ping", "").unwrap().status, 204);
     drop((idle, slow));
     node.stop();
 }
 
 #[test]
-fn slow_heads_and_idle_connections_are_closed_and_a_slow_body_is_told_why() {
+fn slow_heads_slow_bodies_and_idle_connections_time_out() {
     let sandbox = Sandbox::new()
         .with("server", "header_timeout_secs", "1")
         .with("server", "body_timeout_secs", "1")
         .with("server", "idle_timeout_secs", "2");
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
-    let mut head = Raw::connect(node.address()).unwrap();
+    let mut head = RawConnection::connect(node.address()).unwrap();
     head.send(b"POST /write HTTP/1.1\r\nHo").unwrap();
-    let idle = Raw::connect(node.address()).unwrap();
-    let mut used = Raw::connect(node.address()).unwrap();
-    assert_eq!(used.ask("GET", "/ping", "").unwrap().status, 204);
-    let mut body = Raw::connect(node.address()).unwrap();
+    let idle = RawConnection::connect(node.address()).unwrap();
+    let mut used = RawConnection::connect(node.address()).unwrap();
+    assert_eq!(used.request("GET", "/ping", "").unwrap().status, 204);
+    let mut body = RawConnection::connect(node.address()).unwrap();
     body.send(b"POST /write?db=db HTTP/1.1\r\nHost: test\r\nContent-Length: 9\r\n\r\nm v")
         .unwrap();
-    let told = body.reply().unwrap();
-    assert!(is_refusal(&told), "{told:?}");
-    assert!(told.body.contains("timed out reading"), "{}", told.body);
-    assert_eq!(told.header("connection"), "close");
-    assert_eq!(head.reply().unwrap().status, 408);
+    let reply = body.read_reply().unwrap();
+    assert!(is_overload_rejection(&reply), "{reply:?}");
+    assert!(reply.body.contains("timed out reading"), "{}", reply.body);
+    assert_eq!(reply.header("connection"), "close");
+    assert_eq!(head.read_reply().unwrap().status, 408);
     for mut closed in [head, idle, used, body] {
-        assert_eq!(closed.rest().unwrap(), "");
+        assert_eq!(closed.read_to_end().unwrap(), "");
     }
     node.stop();
 }
 
 #[test]
-fn a_head_that_is_too_large_is_refused() {
+fn oversized_head_is_rejected() {
     let sandbox = Sandbox::new().with("server", "max_header_bytes", "8192");
     let node = sandbox.start();
-    let mut large = Raw::connect(node.address()).unwrap();
+    let mut large = RawConnection::connect(node.address()).unwrap();
     let target = format!("/ping?{}", "x".repeat(10_000));
     // The response may arrive before the request is fully sent.
-    let _answered = large.send_request("GET", &target, "");
-    let status = large.reply().unwrap().status;
+    let _sent = large.send_request("GET", &target, "");
+    let status = large.read_reply().unwrap().status;
     assert!(status == 431 || status == 414, "{status}");
     node.stop();
 }
 
 #[test]
-fn when_there_is_no_room_the_longest_idle_connection_is_closed() {
+fn connection_limit_closes_longest_idle_connection() {
     let sandbox = Sandbox::new().with("server", "max_connections", "8");
     let node = sandbox.start();
     let mut first: Vec<_> = (0..8)
         .map(|_| {
-            let mut connection = Raw::connect(node.address()).unwrap();
+            let mut connection = RawConnection::connect(node.address()).unwrap();
             connection
                 .send(b"GET /ping HTTP/1.1\r\nHost: test\r\n\r\n")
                 .unwrap();
-            assert_eq!(connection.reply().unwrap().status, 204);
+            assert_eq!(connection.read_reply().unwrap().status, 204);
             connection
         })
         .collect();
-    let mut more: Vec<_> = (0..4)
-        .map(|_| Raw::connect(node.address()).unwrap())
+    let mut extra: Vec<_> = (0..4)
+        .map(|_| RawConnection::connect(node.address()).unwrap())
         .collect();
-    for connection in &mut more {
-        assert_eq!(connection.ask("GET", "/ping", "").unwrap().status, 204);
+    for connection in &mut extra {
+        assert_eq!(connection.request("GET", "/ping", "").unwrap().status, 204);
     }
-    assert_eq!(first[0].rest().unwrap(), "");
+    assert_eq!(first[0].read_to_end().unwrap(), "");
     node.stop();
 }
 
 #[test]
-fn a_rate_limit_refuses_in_json_and_lets_probes_pass() {
+fn rate_limit_rejects_with_json_and_exempts_probes() {
     let sandbox = Sandbox::new().with("rate_limit", "enabled", "true").with(
         "rate_limit",
         "max_requests_per_second",
         "1",
     );
     let node = sandbox.start();
-    let mut connection = Raw::connect(node.address()).unwrap();
-    let mut refused = 0;
+    let mut connection = RawConnection::connect(node.address()).unwrap();
+    let mut rejected = 0;
     for _ in 0..20 {
-        let reply = connection.ask("POST", "/write?db=nodb", "m v=1").unwrap();
+        let reply = connection
+            .request("POST", "/write?db=nodb", "m v=1")
+            .unwrap();
         if reply.status != 404 {
-            assert!(is_refusal(&reply), "{reply:?}");
-            refused += 1;
+            assert!(is_overload_rejection(&reply), "{reply:?}");
+            rejected += 1;
         }
-        assert_eq!(connection.ask("GET", "/health", "").unwrap().status, 200);
+        assert_eq!(
+            connection.request("GET", "/health", "").unwrap().status,
+            200
+        );
     }
-    assert!(refused >= 10, "{refused}");
+    assert!(rejected >= 10, "{rejected}");
     node.stop();
 }
 
 #[test]
-fn a_write_that_takes_too_long_is_answered_and_still_stored() {
+fn timed_out_write_returns_503_and_is_still_stored() {
     let mut sandbox = Sandbox::new()
         .with("server", "request_timeout_secs", "1")
         .with("flush", "interval_secs", "1")
@@ -303,7 +318,7 @@ fn a_write_that_takes_too_long_is_answered_and_still_stored() {
         reply.status == 503
     });
     let late = late.expect("a write that waits");
-    disk.relieve();
+    disk.free_space();
     let expected = json!((late + 1) * 10_000);
     wait::until("the late write", Duration::from_secs(30), || {
         let rows = node.client().rows("db", "SELECT count(v) FROM m");
@@ -313,7 +328,7 @@ fn a_write_that_takes_too_long_is_answered_and_still_stored() {
 }
 
 #[test]
-fn a_disk_that_is_nearly_full_refuses_writes_until_there_is_room() {
+fn nearly_full_disk_rejects_writes_until_space_is_freed() {
     let mut sandbox = Sandbox::new().with("storage", "disk_min_free_mb", "16");
     let disk = match SmallDisk::mount(&sandbox.path().join("small"), 64) {
         Ok(disk) => disk,
@@ -325,16 +340,16 @@ fn a_disk_that_is_nearly_full_refuses_writes_until_there_is_room() {
     node.client().run("CREATE DATABASE db");
     node.client().write("db", "m v=1 1");
     disk.fill();
-    let mut connection = Raw::connect(node.address()).unwrap();
+    let mut connection = RawConnection::connect(node.address()).unwrap();
     let mut write = |time| {
         let line = format!("m v=1 {time}");
-        connection.ask("POST", "/write?db=db", &line).unwrap()
+        connection.request("POST", "/write?db=db", &line).unwrap()
     };
-    let refused = wait::until("a refusal", Duration::from_secs(10), || {
+    let rejected = wait::until("a refusal", Duration::from_secs(10), || {
         Some(write(1)).filter(|reply| reply.status != 204)
     });
-    assert!(is_refusal(&refused), "{refused:?}");
-    assert!(refused.body.contains("small/data"), "{}", refused.body);
+    assert!(is_overload_rejection(&rejected), "{rejected:?}");
+    assert!(rejected.body.contains("small/data"), "{}", rejected.body);
     assert_eq!(
         node.client().rows("db", "SELECT count(v) FROM m")[0][1],
         json!(1)
@@ -342,7 +357,7 @@ fn a_disk_that_is_nearly_full_refuses_writes_until_there_is_room() {
     let health = node.client().get("/health");
     assert_eq!(health.status, 503);
     assert!(health.text().contains("read-only"), "{}", health.text());
-    disk.relieve();
+    disk.free_space();
     wait::until("room again", Duration::from_secs(10), || {
         (write(2).status == 204).then_some(())
     });
@@ -351,7 +366,7 @@ fn a_disk_that_is_nearly_full_refuses_writes_until_there_is_room() {
 }
 
 #[test]
-fn series_and_tag_values_beyond_the_limits_are_a_partial_write() {
+fn exceeding_cardinality_limits_is_partial_write() {
     let sandbox = Sandbox::new()
         .with("cardinality", "max_tag_values_per_measurement", "3")
         .with("cardinality", "max_series_per_database", "5");
@@ -360,7 +375,7 @@ fn series_and_tag_values_beyond_the_limits_are_a_partial_write() {
         .run("CREATE DATABASE db; CREATE DATABASE other");
     node.client()
         .write("db", "cpu,host=a v=1 1\ncpu,host=b v=1 1\ncpu,host=c v=1 1");
-    let told = |database: &str, lines: &str| {
+    let write = |database: &str, lines: &str| {
         let reply = node.client().try_write(database, lines).unwrap();
         (
             reply.status,
@@ -372,12 +387,12 @@ fn series_and_tag_values_beyond_the_limits_are_a_partial_write() {
     };
     let values = "partial write: max-values-per-tag limit exceeded (3/3): measurement=\"cpu\" tag=\"host\" value=\"d\" dropped=2";
     let lines = "cpu,host=d v=2 2\ncpu,host=a v=2 2\ncpu,host=d v=2 3";
-    assert_eq!(told("db", lines), (400, values.to_string()));
+    assert_eq!(write("db", lines), (400, values.to_string()));
     node.client()
         .write("db", "mem,host=a v=1 1\nmem,host=b v=1 1");
     let series = "partial write: max-series-per-database limit exceeded: (5) dropped=1";
     let lines = "mem,host=c v=1 1\nmem,host=a v=2 2";
-    assert_eq!(told("db", lines), (400, series.to_string()));
+    assert_eq!(write("db", lines), (400, series.to_string()));
     // Existing series and other databases still accept writes, also after a restart.
     node.kill();
     let node = sandbox.start();

@@ -5,35 +5,37 @@ use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
 use process_tests::client::encode;
-use process_tests::raw::Raw;
+use process_tests::raw::RawConnection;
 use process_tests::{Sandbox, wait};
 use serde_json::json;
 
 /// The time limit for the node to react.
-const NOTICE_LIMIT: Duration = Duration::from_secs(10);
+const REACTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[test]
-fn a_request_that_runs_is_finished_and_no_new_one_is_taken() {
+fn shutdown_finishes_running_request_and_rejects_new_ones() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
-    let mut running = Raw::connect(node.address()).unwrap();
-    running
+    let mut in_flight = RawConnection::connect(node.address()).unwrap();
+    in_flight
         .send(b"POST /write?db=db HTTP/1.1\r\nHost: test\r\nContent-Length: 7\r\n\r\nm v")
         .unwrap();
-    let mut idle = Raw::connect(node.address()).unwrap();
-    assert_eq!(idle.ask("GET", "/ping", "").unwrap().status, 204);
+    let mut idle = RawConnection::connect(node.address()).unwrap();
+    assert_eq!(idle.request("GET", "/ping", "").unwrap().status, 204);
     node.signal("TERM");
     // The idle connection is closed, and the node no longer listens.
-    assert_eq!(idle.rest().unwrap(), "");
-    wait::until("the port is closed", NOTICE_LIMIT, || {
-        Raw::connect(node.address()).is_err().then_some(())
+    assert_eq!(idle.read_to_end().unwrap(), "");
+    wait::until("the port is closed", REACTION_TIMEOUT, || {
+        RawConnection::connect(node.address())
+            .is_err()
+            .then_some(())
     });
-    running.send(b"=1 1").unwrap();
-    let reply = running.reply().unwrap();
+    in_flight.send(b"=1 1").unwrap();
+    let reply = in_flight.read_reply().unwrap();
     assert_eq!(reply.status, 204);
     assert_eq!(reply.header("connection"), "close");
-    node.stopped();
+    node.wait_stopped();
     assert!(!sandbox.data_files(".parquet").is_empty());
     let node = sandbox.start();
     let rows = node.client().rows("db", "SELECT v FROM m");
@@ -42,7 +44,7 @@ fn a_request_that_runs_is_finished_and_no_new_one_is_taken() {
 }
 
 #[test]
-fn a_node_ends_well_while_the_embedded_engine_works_on_queries() {
+fn shutdown_is_clean_during_clickhouse_queries() {
     const ROWS: usize = 200_000;
     const QUERIES: usize = 4;
     let sandbox = Sandbox::new().with("query", "executor", "\"clickhouse\"");
@@ -76,22 +78,22 @@ fn a_node_ends_well_while_the_embedded_engine_works_on_queries() {
 }
 
 #[test]
-fn a_request_that_does_not_end_is_named_and_left() {
+fn request_exceeding_grace_period_is_logged_and_abandoned() {
     let sandbox = Sandbox::new().with("server", "shutdown_grace_secs", "1");
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
-    let mut running = Raw::connect(node.address()).unwrap();
+    let mut in_flight = RawConnection::connect(node.address()).unwrap();
     let head = "POST /write?db=db&p=secret HTTP/1.1\r\nHost: test\r\nX-Request-Id: slow-1\r\nContent-Length: 7\r\n\r\nm";
-    running.send(head.as_bytes()).unwrap();
+    in_flight.send(head.as_bytes()).unwrap();
     // The query itself and the one that lists it.
-    wait::until("it runs", NOTICE_LIMIT, || {
+    wait::until("it runs", REACTION_TIMEOUT, || {
         let metrics = node.client().get("/metrics").text();
         metrics
             .contains("\nhyperbytedb_http_requests_in_flight 2\n")
             .then_some(())
     });
     node.signal("TERM");
-    node.stopped();
+    node.wait_stopped();
     let log = sandbox.log();
     let line = log.lines().find(|line| line.contains("request abandoned"));
     let line = line.unwrap_or_else(|| panic!("nobody is named:\n{log}"));
@@ -102,11 +104,11 @@ fn a_request_that_does_not_end_is_named_and_left() {
 }
 
 #[test]
-fn a_hangup_without_certificates_ends_nothing() {
+fn sighup_without_certificates_is_harmless() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.signal("HUP");
-    wait::until("the log names it", NOTICE_LIMIT, || {
+    wait::until("the log names it", REACTION_TIMEOUT, || {
         sandbox.log().contains("SIGHUP").then_some(())
     });
     assert_eq!(node.client().get("/ping").status, 204);
@@ -114,7 +116,7 @@ fn a_hangup_without_certificates_ends_nothing() {
 }
 
 #[test]
-fn without_a_flush_the_log_has_everything() {
+fn shutdown_without_flush_recovers_from_wal() {
     let sandbox = Sandbox::new().with("server", "flush_on_shutdown", "false");
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
@@ -127,17 +129,17 @@ fn without_a_flush_the_log_has_everything() {
 }
 
 #[test]
-fn a_supervisor_is_told_when_the_node_answers() {
+fn supervisor_is_notified_when_ready() {
     let mut sandbox = Sandbox::new();
-    let place = sandbox.path().join("notify");
-    let supervisor = UnixDatagram::bind(&place).unwrap();
-    supervisor.set_read_timeout(Some(NOTICE_LIMIT)).unwrap();
-    let variable = format!("NOTIFY_SOCKET={}", place.display());
+    let socket_path = sandbox.path().join("notify");
+    let supervisor = UnixDatagram::bind(&socket_path).unwrap();
+    supervisor.set_read_timeout(Some(REACTION_TIMEOUT)).unwrap();
+    let variable = format!("NOTIFY_SOCKET={}", socket_path.display());
     sandbox.launcher = vec!["env".into(), variable];
     let node = sandbox.start();
-    let mut told = [0; 64];
-    let length = supervisor.recv(&mut told).unwrap();
-    assert_eq!(&told[..length], b"READY=1");
+    let mut message = [0; 64];
+    let length = supervisor.recv(&mut message).unwrap();
+    assert_eq!(&message[..length], b"READY=1");
     assert_eq!(node.client().get("/ping").status, 204);
     node.stop();
 }

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use process_tests::disk::bytes_below;
-use process_tests::random::{Random, seed};
+use process_tests::disk::disk_usage;
+use process_tests::random::{SplitMixRng, seed};
 use process_tests::{Node, Sandbox, setting, wait};
 use serde_json::json;
 
@@ -15,10 +15,10 @@ const POINTS: u64 = 2_000;
 const TEXT_BYTES: usize = 1_000;
 /// The disk space that the WAL may use in addition to the entries that are not truncated.
 const SLACK: u64 = 128 << 20;
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Consecutive points with random texts.
-fn lines(first: u64, random: &mut Random) -> String {
+fn lines(first: u64, random: &mut SplitMixRng) -> String {
     let mut lines = String::new();
     for number in first..first + POINTS {
         let text = random.text(TEXT_BYTES);
@@ -37,30 +37,30 @@ fn unflushed_bytes(node: &Node) -> u64 {
 }
 
 #[test]
-fn the_log_gives_its_disk_back_cycle_after_cycle() {
+fn wal_frees_disk_space_after_each_flush() {
     let sandbox = Sandbox::new();
-    let mut random = Random::new(seed());
+    let mut random = SplitMixRng::new(seed());
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     let mut written = 0;
-    for cycle in 0..setting::number("LOG_CYCLES", 3) {
+    for cycle in 0..setting::env_number("LOG_CYCLES", 3) {
         let files = sandbox.data_files(".parquet").len();
         let mut largest = 0;
         while sandbox.data_files(".parquet").len() == files {
             node.client().write("d", &lines(written, &mut random));
             written += POINTS;
-            largest = largest.max(bytes_below(&sandbox.wal_dir()));
+            largest = largest.max(disk_usage(&sandbox.wal_dir()));
         }
-        let within = |node: &Node| {
-            wait::until("a log that gave its disk back", LIMIT, || {
-                let bytes = bytes_below(&sandbox.wal_dir());
+        let wait_for_truncation = |node: &Node| {
+            wait::until("a log that gave its disk back", TIMEOUT, || {
+                let bytes = disk_usage(&sandbox.wal_dir());
                 (bytes <= unflushed_bytes(node) + SLACK).then_some(bytes)
             })
         };
-        let bytes = within(&node);
+        let bytes = wait_for_truncation(&node);
         node.kill();
         node = sandbox.start();
-        let after_start = within(&node);
+        let after_start = wait_for_truncation(&node);
         eprintln!(
             "cycle {cycle}: {largest} bytes of log at most, {bytes} after the flush, {after_start} after kill -9, {written} points"
         );
@@ -75,6 +75,6 @@ fn the_log_gives_its_disk_back_cycle_after_cycle() {
     // After a restart, only RocksDB's own overhead remains.
     node.stop();
     let _node = sandbox.start();
-    let bytes = bytes_below(&sandbox.wal_dir());
+    let bytes = disk_usage(&sandbox.wal_dir());
     assert!(bytes < 32 << 20, "{bytes} bytes of log at rest");
 }

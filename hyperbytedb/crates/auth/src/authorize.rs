@@ -4,7 +4,7 @@ use influxql::ast::{Query, Statement};
 use observability::secrets::redact_urls_in;
 
 use super::Identity;
-use super::privileges::{Need, needs as needs_of};
+use super::privileges::{RequiredPrivilege, required_privileges as needs_of};
 
 /// A refusal, with InfluxDB's message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -16,14 +16,14 @@ pub enum Forbidden {
     #[error("error authorizing query: an admin user was created meanwhile: log in")]
     AdminCreated,
     #[error(
-        "error authorizing query: {user} not authorized to execute statement '{statement}', requires {right}"
+        "error authorizing query: {user} not authorized to execute statement '{statement}', requires {privilege}"
     )]
     Statement {
         user: String,
         /// With passwords redacted.
         statement: String,
         /// Such as `READ on db`.
-        right: String,
+        privilege: String,
     },
     #[error("user is required to {verb} database {database:?}")]
     UserRequired {
@@ -47,10 +47,10 @@ pub fn authorize(identity: &Identity, query: &Query, database: &str) -> Result<(
     let mut statements = query.statements.iter();
     match identity {
         Identity::Server => Ok(()),
-        Identity::Person(_) => {
+        Identity::User(_) => {
             statements.try_for_each(|statement| authorize_statement(identity, statement, database))
         }
-        Identity::Nobody => match statements.next() {
+        Identity::Anonymous => match statements.next() {
             Some(Statement::CreateUser(create)) if create.admin => Ok(()),
             _ => Err(Forbidden::NoAdmin),
         },
@@ -62,13 +62,15 @@ pub(super) fn authorize_statement(
     statement: &Statement,
     database: &str,
 ) -> Result<(), Forbidden> {
-    for need in needs_of(statement, database) {
-        let (is_granted, right) = match &need {
-            Need::Admin => (identity.is_admin(), "admin privilege".to_string()),
-            Need::Read(name) => (identity.reads(name), format!("READ on {name}")),
-            Need::Write(name) => (identity.writes(name), format!("WRITE on {name}")),
-            Need::All(name) => (
-                identity.reads(name) && identity.writes(name),
+    for requirement in needs_of(statement, database) {
+        let (is_granted, privilege) = match &requirement {
+            RequiredPrivilege::Admin => (identity.is_admin(), "admin privilege".to_string()),
+            RequiredPrivilege::Read(name) => (identity.can_read(name), format!("READ on {name}")),
+            RequiredPrivilege::Write(name) => {
+                (identity.can_write(name), format!("WRITE on {name}"))
+            }
+            RequiredPrivilege::All(name) => (
+                identity.can_read(name) && identity.can_write(name),
                 format!("ALL on {name}"),
             ),
         };
@@ -76,7 +78,7 @@ pub(super) fn authorize_statement(
             return Err(Forbidden::Statement {
                 user: identity.name().unwrap_or_default().to_string(),
                 statement: redact_urls_in(&statement.to_string()),
-                right,
+                privilege,
             });
         }
     }
@@ -85,12 +87,14 @@ pub(super) fn authorize_statement(
 
 /// Returns true if a user may see the text of a request, which can contain values from the databases that it refers to.
 #[must_use]
-pub fn may_see(identity: &Identity, query: &Query, database: &str) -> bool {
-    let needs = query.statements.iter();
-    let mut needs = needs.flat_map(|statement| needs_of(statement, database));
-    needs.all(|need| match need {
-        Need::Admin => identity.is_admin(),
-        Need::Read(name) | Need::Write(name) | Need::All(name) => identity.reads(&name),
+pub fn may_see_query(identity: &Identity, query: &Query, database: &str) -> bool {
+    let requirements = query.statements.iter();
+    let mut requirements = requirements.flat_map(|statement| needs_of(statement, database));
+    requirements.all(|requirement| match requirement {
+        RequiredPrivilege::Admin => identity.is_admin(),
+        RequiredPrivilege::Read(name)
+        | RequiredPrivilege::Write(name)
+        | RequiredPrivilege::All(name) => identity.can_read(&name),
     })
 }
 
@@ -99,7 +103,7 @@ pub fn may_see(identity: &Identity, query: &Query, database: &str) -> bool {
 /// # Errors
 /// When the user lacks the privilege.
 pub fn may_write(identity: &Identity, database: &str) -> Result<(), Forbidden> {
-    may(identity, identity.writes(database), "write to", database)
+    check_access(identity, identity.can_write(database), "write to", database)
 }
 
 /// Checks that a user may read from a database.
@@ -107,22 +111,22 @@ pub fn may_write(identity: &Identity, database: &str) -> Result<(), Forbidden> {
 /// # Errors
 /// When the user lacks the privilege.
 pub fn may_read(identity: &Identity, database: &str) -> Result<(), Forbidden> {
-    may(identity, identity.reads(database), "read from", database)
+    check_access(identity, identity.can_read(database), "read from", database)
 }
 
-fn may(
+fn check_access(
     identity: &Identity,
-    held: bool,
+    is_granted: bool,
     verb: &'static str,
     database: &str,
 ) -> Result<(), Forbidden> {
-    if held {
+    if is_granted {
         return Ok(());
     }
     let database = database.to_string();
     match identity {
-        Identity::Person(person) => Err(Forbidden::Database {
-            user: person.name.clone(),
+        Identity::User(user) => Err(Forbidden::Database {
+            user: user.name.clone(),
             verb,
             database,
         }),

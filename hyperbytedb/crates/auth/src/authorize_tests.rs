@@ -8,11 +8,11 @@ use proptest::prelude::*;
 use storage::Privilege;
 
 use super::*;
-use crate::Person;
+use crate::AuthenticatedUser;
 
-fn person(admin: bool, privileges: &[(&str, Privilege)]) -> Identity {
+fn user_identity(admin: bool, privileges: &[(&str, Privilege)]) -> Identity {
     let privileges = privileges.iter().map(|(name, p)| ((*name).to_string(), *p));
-    Identity::Person(Arc::new(Person {
+    Identity::User(Arc::new(AuthenticatedUser {
         created: storage::Version::ZERO,
         name: "me".into(),
         admin,
@@ -20,7 +20,7 @@ fn person(admin: bool, privileges: &[(&str, Privilege)]) -> Identity {
     }))
 }
 
-fn refusal(identity: &Identity, text: &str, database: &str) -> String {
+fn rejection_message(identity: &Identity, text: &str, database: &str) -> String {
     let query = parse_query(text).unwrap_or_else(|error| panic!("{text}: {error}"));
     match authorize(identity, &query, database) {
         Ok(()) => String::new(),
@@ -29,14 +29,14 @@ fn refusal(identity: &Identity, text: &str, database: &str) -> String {
 }
 
 #[test]
-fn statements_need_what_influxdb_asks_for() {
-    let reader = person(false, &[("r", Privilege::Read)]);
-    let writer = person(false, &[("r", Privilege::Write)]);
-    let all = person(false, &[("r", Privilege::All)]);
-    let nothing = person(false, &[("r", Privilege::None)]);
-    let admin = person(true, &[]);
+fn required_privileges_match_influxdb() {
+    let reader = user_identity(false, &[("r", Privilege::Read)]);
+    let writer = user_identity(false, &[("r", Privilege::Write)]);
+    let all = user_identity(false, &[("r", Privilege::All)]);
+    let unprivileged = user_identity(false, &[("r", Privilege::None)]);
+    let admin = user_identity(true, &[]);
     // The expected results for a reader, a writer, a user with all privileges, and one with none.
-    for (text, may) in [
+    for (text, allowed) in [
         ("SELECT v FROM m", "r-a-"),
         ("SELECT v INTO n FROM m", "--a-"),
         ("EXPLAIN ANALYZE SELECT v FROM m", "r-a-"),
@@ -67,26 +67,38 @@ fn statements_need_what_influxdb_asks_for() {
         ("SHOW MEASUREMENTS ON *.*", "rwan"),
         ("SHOW DATABASES; DROP DATABASE r", "----"),
     ] {
-        for (identity, letter) in [(&reader, 'r'), (&writer, 'w'), (&all, 'a'), (&nothing, 'n')] {
-            let refusal = refusal(identity, text, "r");
+        for (identity, letter) in [
+            (&reader, 'r'),
+            (&writer, 'w'),
+            (&all, 'a'),
+            (&unprivileged, 'n'),
+        ] {
+            let message = rejection_message(identity, text, "r");
             assert_eq!(
-                refusal.is_empty(),
-                may.contains(letter),
-                "{letter}: {text}: {refusal}"
+                message.is_empty(),
+                allowed.contains(letter),
+                "{letter}: {text}: {message}"
             );
         }
-        assert_eq!(refusal(&admin, text, "r"), "", "{text}");
-        assert_eq!(refusal(&Identity::Server, text, "r"), "", "{text}");
-        assert!(!refusal(&Identity::Nobody, text, "r").is_empty(), "{text}");
+        assert_eq!(rejection_message(&admin, text, "r"), "", "{text}");
+        assert_eq!(
+            rejection_message(&Identity::Server, text, "r"),
+            "",
+            "{text}"
+        );
+        assert!(
+            !rejection_message(&Identity::Anonymous, text, "r").is_empty(),
+            "{text}"
+        );
     }
 }
 
 #[test]
-fn create_with_backfill_needs_write_on_the_database_of_the_query() {
-    let guest = person(false, &[("r", Privilege::Read), ("w", Privilege::Write)]);
+fn create_with_backfill_requires_write_privilege() {
+    let guest = user_identity(false, &[("r", Privilege::Read), ("w", Privilege::Write)]);
     let create = |clause: &str| {
         let select = "SELECT mean(v) INTO w..n FROM m GROUP BY time(1m)";
-        refusal(
+        rejection_message(
             &guest,
             &format!("CREATE CONTINUOUS QUERY q ON r {clause} BEGIN {select} END"),
             "",
@@ -97,19 +109,19 @@ fn create_with_backfill_needs_write_on_the_database_of_the_query() {
 }
 
 #[test]
-fn the_first_statement_of_all_creates_an_admin() {
-    let first = |text: &str| refusal(&Identity::Nobody, text, "");
+fn first_statement_must_create_admin() {
+    let rejection = |text: &str| rejection_message(&Identity::Anonymous, text, "");
     let create = "CREATE USER me WITH PASSWORD 'x' WITH ALL PRIVILEGES";
-    assert_eq!(first(create), "");
-    assert_eq!(first(&format!("{create}; SHOW DATABASES")), "");
-    assert!(first(&format!("SHOW DATABASES; {create}")).contains("create admin user first"));
-    assert!(first("CREATE USER me WITH PASSWORD 'x'").contains("create admin user first"));
+    assert_eq!(rejection(create), "");
+    assert_eq!(rejection(&format!("{create}; SHOW DATABASES")), "");
+    assert!(rejection(&format!("SHOW DATABASES; {create}")).contains("create admin user first"));
+    assert!(rejection("CREATE USER me WITH PASSWORD 'x'").contains("create admin user first"));
 }
 
 #[test]
-fn a_refusal_names_the_statement_without_its_password() {
-    let text = refusal(
-        &person(false, &[]),
+fn rejection_redacts_password() {
+    let text = rejection_message(
+        &user_identity(false, &[]),
         "CREATE USER you WITH PASSWORD 'sesame'",
         "",
     );
@@ -117,8 +129,8 @@ fn a_refusal_names_the_statement_without_its_password() {
         text,
         "error authorizing query: me not authorized to execute statement 'CREATE USER you WITH PASSWORD [REDACTED]', requires admin privilege"
     );
-    let text = refusal(
-        &person(false, &[]),
+    let text = rejection_message(
+        &user_identity(false, &[]),
         "SELECT * FROM (SELECT * FROM x..m)",
         "r",
     );
@@ -126,51 +138,59 @@ fn a_refusal_names_the_statement_without_its_password() {
 }
 
 #[test]
-fn writes_say_who_may_not() {
-    let reader = person(false, &[("r", Privilege::Read)]);
+fn write_rejection_names_user_and_database() {
+    let reader = user_identity(false, &[("r", Privilege::Read)]);
     assert_eq!(may_read(&reader, "r"), Ok(()));
-    let refused = may_write(&reader, "r").unwrap_err().to_string();
+    let message = may_write(&reader, "r").unwrap_err().to_string();
     assert_eq!(
-        refused,
+        message,
         "\"me\" user is not authorized to write to database \"r\""
     );
-    let refused = may_write(&Identity::Nobody, "r").unwrap_err().to_string();
-    assert_eq!(refused, "user is required to write to database \"r\"");
+    let message = may_write(&Identity::Anonymous, "r")
+        .unwrap_err()
+        .to_string();
+    assert_eq!(message, "user is required to write to database \"r\"");
     assert_eq!(may_write(&Identity::Server, "r"), Ok(()));
 }
 
 /// A generated statement with the databases that it reads and writes.
 #[derive(Debug, Clone)]
-struct Made {
+struct GeneratedQuery {
     text: String,
     reads: Vec<u8>,
     writes: Vec<u8>,
 }
 
-fn source() -> impl Strategy<Value = Made> {
-    let table = (0_u8..4).prop_map(|db| Made {
+fn source() -> impl Strategy<Value = GeneratedQuery> {
+    let table = (0_u8..4).prop_map(|db| GeneratedQuery {
         text: format!("d{db}..m"),
         reads: vec![db],
         writes: vec![],
     });
     table.prop_recursive(4, 12, 3, |inner| {
         prop::collection::vec(inner, 1..3).prop_map(|inner| {
-            let texts: Vec<&str> = inner.iter().map(|made| made.text.as_str()).collect();
-            Made {
+            let texts: Vec<&str> = inner
+                .iter()
+                .map(|generated| generated.text.as_str())
+                .collect();
+            GeneratedQuery {
                 text: format!("(SELECT v FROM {})", texts.join(", ")),
-                reads: inner.iter().flat_map(|made| made.reads.clone()).collect(),
+                reads: inner
+                    .iter()
+                    .flat_map(|generated| generated.reads.clone())
+                    .collect(),
                 writes: vec![],
             }
         })
     })
 }
 
-fn statement() -> impl Strategy<Value = Made> {
+fn statement() -> impl Strategy<Value = GeneratedQuery> {
     let sources = prop::collection::vec(source(), 1..3);
     (sources, prop::option::of(0_u8..4), 0..4).prop_map(|(sources, into, kind)| {
-        let from: Vec<&str> = sources.iter().map(|made| made.text.as_str()).collect();
+        let from: Vec<&str> = sources.iter().map(|generated| generated.text.as_str()).collect();
         let from = from.join(", ");
-        let mut reads: Vec<u8> = sources.iter().flat_map(|made| made.reads.clone()).collect();
+        let mut reads: Vec<u8> = sources.iter().flat_map(|generated| generated.reads.clone()).collect();
         let target = into.map(|db| format!(" INTO d{db}..n")).unwrap_or_default();
         let text = match (kind, into) {
             (0, Some(_)) => {
@@ -182,7 +202,7 @@ fn statement() -> impl Strategy<Value = Made> {
             (1, None) => format!("EXPLAIN SELECT v FROM {from}"),
             _ => format!("SELECT v{target} FROM {from}"),
         };
-        Made {
+        GeneratedQuery {
             text,
             reads,
             writes: into.into_iter().collect(),
@@ -192,8 +212,8 @@ fn statement() -> impl Strategy<Value = Made> {
 
 proptest! {
     #[test]
-    fn no_statement_reaches_a_database_without_a_grant(
-        made in prop::collection::vec(statement(), 1..3),
+    fn generated_statements_require_grants(
+        statements in prop::collection::vec(statement(), 1..3),
         grants in prop::collection::btree_map(0_u8..4, 0_u8..4, 0..5),
     ) {
         let privilege = |n: &u8| match n {
@@ -204,19 +224,19 @@ proptest! {
         };
         let privileges: BTreeMap<String, Privilege> =
             grants.iter().map(|(db, n)| (format!("d{db}"), privilege(n))).collect();
-        let identity = Identity::Person(Arc::new(Person {
+        let identity = Identity::User(Arc::new(AuthenticatedUser {
 created: storage::Version::ZERO,
             name: "me".into(),
             admin: false,
             privileges,
         }));
-        let held = |db: &u8, enough: [u8; 2]| grants.get(db).is_some_and(|n| enough.contains(n));
-        let may = made.iter().all(|one| {
-            one.reads.iter().all(|db| held(db, [1, 3])) && one.writes.iter().all(|db| held(db, [2, 3]))
+        let is_granted = |db: &u8, sufficient: [u8; 2]| grants.get(db).is_some_and(|n| sufficient.contains(n));
+        let is_allowed = statements.iter().all(|generated| {
+            generated.reads.iter().all(|db| is_granted(db, [1, 3])) && generated.writes.iter().all(|db| is_granted(db, [2, 3]))
         });
-        let text: Vec<&str> = made.iter().map(|one| one.text.as_str()).collect();
+        let text: Vec<&str> = statements.iter().map(|generated| generated.text.as_str()).collect();
         let text = text.join("; ");
         let query = parse_query(&text).unwrap();
-        prop_assert_eq!(authorize(&identity, &query, "d9").is_ok(), may, "{}", text);
+        prop_assert_eq!(authorize(&identity, &query, "d9").is_ok(), is_allowed, "{}", text);
     }
 }

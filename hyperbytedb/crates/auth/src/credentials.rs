@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use http_server::layers::query_of;
+use http_server::layers::query_string;
 use hyper::header::AUTHORIZATION;
 use hyper::http::request::Parts;
 
@@ -34,14 +34,14 @@ impl Credentials {
     ///
     /// # Errors
     /// When there are no credentials in a known form ([`AuthError::Missing`]).
-    pub fn of(request: &Parts) -> Result<Self, AuthError> {
-        of_url(query_of(&request.uri, &request.extensions))
-            .or_else(|| of_header(request.headers.get(AUTHORIZATION)?.to_str().ok()?))
+    pub fn from_request(request: &Parts) -> Result<Self, AuthError> {
+        parse_query_string(query_string(&request.uri, &request.extensions))
+            .or_else(|| parse_header(request.headers.get(AUTHORIZATION)?.to_str().ok()?))
             .ok_or(AuthError::Missing)
     }
 }
 
-fn of_url(query: &str) -> Option<Credentials> {
+fn parse_query_string(query: &str) -> Option<Credentials> {
     let mut user = None;
     let mut password = None;
     for (key, value) in url::form_urlencoded::parse(query.as_bytes()) {
@@ -57,9 +57,9 @@ fn of_url(query: &str) -> Option<Credentials> {
     })
 }
 
-fn of_header(header: &str) -> Option<Credentials> {
+fn parse_header(header: &str) -> Option<Credentials> {
     let (scheme, rest) = header.split_once(' ')?;
-    let pair = |text: &str| {
+    let parse_pair = |text: &str| {
         let (user, password) = text.split_once(':')?;
         Some(Credentials::Password {
             user: user.to_string(),
@@ -68,11 +68,11 @@ fn of_header(header: &str) -> Option<Credentials> {
     };
     if scheme.eq_ignore_ascii_case("basic") {
         let text = BASE64_STANDARD.decode(rest.trim()).ok()?;
-        return pair(&String::from_utf8(text).ok()?);
+        return parse_pair(&String::from_utf8(text).ok()?);
     }
     match scheme {
         "Bearer" => Some(Credentials::Bearer(rest.to_string())),
-        "Token" => pair(rest),
+        "Token" => parse_pair(rest),
         _ => None,
     }
 }
@@ -81,12 +81,12 @@ fn of_header(header: &str) -> Option<Credentials> {
 mod tests {
     use super::*;
 
-    fn of(url: &str, header: Option<&str>) -> Result<Credentials, AuthError> {
+    fn credentials(url: &str, header: Option<&str>) -> Result<Credentials, AuthError> {
         let mut request = hyper::Request::builder().uri(url);
         if let Some(header) = header {
             request = request.header(AUTHORIZATION, header);
         }
-        Credentials::of(&request.body(()).unwrap().into_parts().0)
+        Credentials::from_request(&request.body(()).unwrap().into_parts().0)
     }
 
     fn password(user: &str, password: &str) -> Result<Credentials, AuthError> {
@@ -97,30 +97,40 @@ mod tests {
     }
 
     #[test]
-    fn the_url_comes_before_the_header() {
+    fn url_credentials_override_header() {
         // "u:p"
         let basic = Some("Basic dTpw");
-        assert_eq!(of("/query?u=a&p=b%26c", basic), password("a", "b&c"));
-        assert_eq!(of("/query?u=a", basic), password("u", "p"));
-        assert_eq!(of("/query?u=a&p=", None), Err(AuthError::Missing));
+        assert_eq!(
+            credentials("/query?u=a&p=b%26c", basic),
+            password("a", "b&c")
+        );
+        assert_eq!(credentials("/query?u=a", basic), password("u", "p"));
+        assert_eq!(credentials("/query?u=a&p=", None), Err(AuthError::Missing));
     }
 
     #[test]
-    fn every_scheme_of_influxdb_is_known() {
-        assert_eq!(of("/", Some("Token me:a:b")), password("me", "a:b"));
-        assert_eq!(of("/", Some("basic dTpw")), password("u", "p"));
+    fn parses_all_influxdb_auth_schemes() {
         assert_eq!(
-            of("/", Some("Bearer a.b.c")),
+            credentials("/", Some("Token me:a:b")),
+            password("me", "a:b")
+        );
+        assert_eq!(credentials("/", Some("basic dTpw")), password("u", "p"));
+        assert_eq!(
+            credentials("/", Some("Bearer a.b.c")),
             Ok(Credentials::Bearer("a.b.c".into()))
         );
-        for wrong in ["Basic !!!", "Digest x", "Token me", "Basic", ""] {
-            assert_eq!(of("/", Some(wrong)), Err(AuthError::Missing), "{wrong}");
+        for header in ["Basic !!!", "Digest x", "Token me", "Basic", ""] {
+            assert_eq!(
+                credentials("/", Some(header)),
+                Err(AuthError::Missing),
+                "{header}"
+            );
         }
     }
 
     #[test]
-    fn nothing_secret_is_printed() {
-        let printed = format!("{:?}", of("/", Some("Token me:secret")).unwrap());
+    fn debug_output_hides_password() {
+        let printed = format!("{:?}", credentials("/", Some("Token me:secret")).unwrap());
         assert!(!printed.contains("secret"));
     }
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use query::context::Sees;
+use query::context::DatabaseAccess;
 use storage::{Privilege, Schema, User, Version};
 
 /// A user with the privileges at the time of the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Person {
+pub struct AuthenticatedUser {
     pub name: String,
     pub admin: bool,
     pub privileges: BTreeMap<String, Privilege>,
@@ -16,7 +16,7 @@ pub struct Person {
     pub created: Version,
 }
 
-impl Person {
+impl AuthenticatedUser {
     /// A user that has no privileges and is not stored in the schema.
     #[must_use]
     pub fn unprivileged(name: &str) -> Self {
@@ -29,7 +29,7 @@ impl Person {
     }
 }
 
-impl From<&User> for Person {
+impl From<&User> for AuthenticatedUser {
     fn from(user: &User) -> Self {
         Self {
             name: user.name.clone(),
@@ -45,10 +45,10 @@ impl From<&User> for Person {
 pub enum Identity {
     /// Authentication is off, or the server itself acts.
     Server,
-    Person(Arc<Person>),
+    User(Arc<AuthenticatedUser>),
     /// Users cannot authenticate yet, because there is no admin.
     #[default]
-    Nobody,
+    Anonymous,
 }
 
 impl Identity {
@@ -56,19 +56,21 @@ impl Identity {
     /// request arrived may refer to other databases by the time the request is executed.
     #[must_use]
     pub fn refreshed(&self, schema: &Schema) -> Self {
-        let Identity::Person(person) = self else {
+        let Identity::User(previous) = self else {
             return self.clone();
         };
-        let user = schema.user(&person.name).ok();
-        Identity::Person(match user.filter(|user| user.created == person.created) {
-            Some(user) if (user.admin, &user.privileges) == (person.admin, &person.privileges) => {
-                person.clone()
+        let user = schema.user(&previous.name).ok();
+        Identity::User(match user.filter(|user| user.created == previous.created) {
+            Some(user)
+                if (user.admin, &user.privileges) == (previous.admin, &previous.privileges) =>
+            {
+                previous.clone()
             }
-            Some(user) => Arc::new(Person::from(user)),
-            None => Arc::new(Person {
+            Some(user) => Arc::new(AuthenticatedUser::from(user)),
+            None => Arc::new(AuthenticatedUser {
                 admin: false,
                 privileges: BTreeMap::new(),
-                ..Person::clone(person)
+                ..AuthenticatedUser::clone(previous)
             }),
         })
     }
@@ -77,53 +79,53 @@ impl Identity {
     pub fn is_admin(&self) -> bool {
         match self {
             Identity::Server => true,
-            Identity::Person(person) => person.admin,
-            Identity::Nobody => false,
+            Identity::User(user) => user.admin,
+            Identity::Anonymous => false,
         }
     }
 
     #[must_use]
-    pub fn reads(&self, database: &str) -> bool {
-        self.holds(database, &[Privilege::Read, Privilege::All])
+    pub fn can_read(&self, database: &str) -> bool {
+        self.has_privilege(database, &[Privilege::Read, Privilege::All])
     }
 
     #[must_use]
-    pub fn writes(&self, database: &str) -> bool {
-        self.holds(database, &[Privilege::Write, Privilege::All])
+    pub fn can_write(&self, database: &str) -> bool {
+        self.has_privilege(database, &[Privilege::Write, Privilege::All])
     }
 
     /// Returns true if the database may appear in a list.
     #[must_use]
-    pub fn sees(&self, database: &str) -> bool {
-        self.reads(database) || self.writes(database)
+    pub fn can_see(&self, database: &str) -> bool {
+        self.can_read(database) || self.can_write(database)
     }
 
     /// The username, for continuous queries that run with the privileges of their creator.
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         match self {
-            Identity::Person(person) => Some(&person.name),
-            Identity::Server | Identity::Nobody => None,
+            Identity::User(user) => Some(&user.name),
+            Identity::Server | Identity::Anonymous => None,
         }
     }
 
-    fn holds(&self, database: &str, enough: &[Privilege]) -> bool {
+    fn has_privilege(&self, database: &str, sufficient: &[Privilege]) -> bool {
         match self {
-            Identity::Person(person) if !person.admin => person
+            Identity::User(user) if !user.admin => user
                 .privileges
                 .get(database)
-                .is_some_and(|held| enough.contains(held)),
+                .is_some_and(|privilege| sufficient.contains(privilege)),
             other => other.is_admin(),
         }
     }
 }
 
-impl Sees for Identity {
-    fn sees(&self, database: &str) -> bool {
-        Identity::sees(self, database)
+impl DatabaseAccess for Identity {
+    fn can_list(&self, database: &str) -> bool {
+        Identity::can_see(self, database)
     }
 
-    fn reads(&self, database: &str) -> bool {
-        Identity::reads(self, database)
+    fn can_read(&self, database: &str) -> bool {
+        Identity::can_read(self, database)
     }
 }

@@ -10,8 +10,8 @@ use super::AuthError;
 ///
 /// # Errors
 /// When the signature is wrong, the expiry is missing or past, or the username is missing. The messages are InfluxDB's.
-pub fn user_of(token: &str, secret: &str) -> Result<String, AuthError> {
-    let refuse = |text: &str| AuthError::Token(text.to_string());
+pub fn verify_token(token: &str, secret: &str) -> Result<String, AuthError> {
+    let token_error = |text: &str| AuthError::Token(text.to_string());
     let mut validation = Validation::new(Algorithm::HS256);
     validation.algorithms = vec![Algorithm::HS256, Algorithm::HS384, Algorithm::HS512];
     validation.required_spec_claims.clear();
@@ -20,19 +20,19 @@ pub fn user_of(token: &str, secret: &str) -> Result<String, AuthError> {
     let key = DecodingKey::from_secret(secret.as_bytes());
     let claims = decode::<Value>(token, &key, &validation)
         .map_err(|error| match error.kind() {
-            ErrorKind::InvalidSignature => refuse("signature is invalid"),
-            ErrorKind::ExpiredSignature => refuse("Token is expired"),
-            ErrorKind::ImmatureSignature => refuse("Token is not valid yet"),
-            _ => refuse("token is malformed"),
+            ErrorKind::InvalidSignature => token_error("signature is invalid"),
+            ErrorKind::ExpiredSignature => token_error("Token is expired"),
+            ErrorKind::ImmatureSignature => token_error("Token is not valid yet"),
+            _ => token_error("token is malformed"),
         })?
         .claims;
     if !claims["exp"].is_number() {
-        return Err(refuse("token expiration required"));
+        return Err(token_error("token expiration required"));
     }
     match &claims["username"] {
-        Value::String(name) if name.is_empty() => Err(refuse("token must contain a username")),
+        Value::String(name) if name.is_empty() => Err(token_error("token must contain a username")),
         Value::String(name) => Ok(name.clone()),
-        _ => Err(refuse("username in token must be a string")),
+        _ => Err(token_error("username in token must be a string")),
     }
 }
 
@@ -42,34 +42,34 @@ mod tests {
     use jsonwebtoken::{EncodingKey, Header, encode};
     use serde_json::json;
 
-    fn said(claims: &Value, secret: &str) -> Result<String, String> {
+    fn sign_and_verify(claims: &Value, secret: &str) -> Result<String, String> {
         let key = EncodingKey::from_secret(secret.as_bytes());
         let token = encode(&Header::default(), claims, &key).unwrap();
-        user_of(&token, "sekrit").map_err(|error| error.to_string())
+        verify_token(&token, "sekrit").map_err(|error| error.to_string())
     }
 
     #[test]
-    fn only_a_signed_token_that_expires_names_somebody() {
-        let later = 4_000_000_000_u64;
-        let good = json!({"username": "me", "exp": later});
-        assert_eq!(said(&good, "sekrit"), Ok("me".into()));
-        let refused = |claims: Value, secret: &str| said(&claims, secret).unwrap_err();
-        assert_eq!(refused(good, "guess"), "signature is invalid");
-        let past = json!({"username": "me", "exp": 1000});
-        assert_eq!(refused(past, "sekrit"), "Token is expired");
-        let endless = json!({"username": "me"});
-        assert_eq!(refused(endless, "sekrit"), "token expiration required");
-        let nameless = json!({"exp": later});
-        assert!(refused(nameless, "sekrit").contains("must be a string"));
-        let empty = json!({"username": "", "exp": later});
-        assert!(refused(empty, "sekrit").contains("must contain a username"));
+    fn accepts_only_signed_expiring_token_with_username() {
+        let future = 4_000_000_000_u64;
+        let valid = json!({"username": "me", "exp": future});
+        assert_eq!(sign_and_verify(&valid, "sekrit"), Ok("me".into()));
+        let error_for = |claims: Value, secret: &str| sign_and_verify(&claims, secret).unwrap_err();
+        assert_eq!(error_for(valid, "guess"), "signature is invalid");
+        let expired = json!({"username": "me", "exp": 1000});
+        assert_eq!(error_for(expired, "sekrit"), "Token is expired");
+        let no_expiry = json!({"username": "me"});
+        assert_eq!(error_for(no_expiry, "sekrit"), "token expiration required");
+        let no_username = json!({"exp": future});
+        assert!(error_for(no_username, "sekrit").contains("must be a string"));
+        let empty = json!({"username": "", "exp": future});
+        assert!(error_for(empty, "sekrit").contains("must contain a username"));
     }
 
     #[test]
-    fn a_token_without_a_signature_is_refused() {
+    fn rejects_unsigned_token() {
         // {"alg":"none"}.{"username":"me","exp":4000000000}.
         let token = "eyJhbGciOiJub25lIn0.eyJ1c2VybmFtZSI6Im1lIiwiZXhwIjo0MDAwMDAwMDAwfQ.";
-        assert!(user_of(token, "sekrit").is_err());
-        assert!(user_of("abc", "sekrit").is_err());
+        assert!(verify_token(token, "sekrit").is_err());
+        assert!(verify_token("abc", "sekrit").is_err());
     }
 }

@@ -1,29 +1,29 @@
 //! Authentication and authorization.
 //!
-//! [`Users`] identifies the user by the credentials of a request, [`privileges`] determines the privileges that a
+//! [`Authenticator`] identifies the user by the credentials of a request, [`privileges`] determines the privileges that a
 //! statement requires, and [`authorize`] compares the two. A [`Permit`] repeats that when the statement runs. No
 //! other code makes access decisions.
 //!
 //! No request reaches a service before the authentication layer has recorded its sender. A request without that record
-//! has the identity `Nobody`, which may do nothing. Queries and writes pass the authorization layer; any other code
+//! has the identity `Anonymous`, which may do nothing. Queries and writes pass the authorization layer; any other code
 //! that reads or writes points must call `may_read` or `may_write`.
 
 mod authorize;
 mod credentials;
 mod error;
-mod exposed;
 mod identity;
 mod jwt;
 mod password;
 mod permit;
 pub mod privileges;
+mod public_routes;
 mod users;
 
-pub use authorize::{Forbidden, authorize, may_read, may_see, may_write};
+pub use authorize::{Forbidden, authorize, may_read, may_see_query, may_write};
 pub use credentials::Credentials;
 pub use error::AuthError;
-pub use exposed::Exposed;
-pub use identity::{Identity, Person};
-pub use password::{Passwords, hash, is_hash, verify};
+pub use identity::{AuthenticatedUser, Identity};
+pub use password::{PasswordChecker, hash, is_hash, verify};
 pub use permit::Permit;
-pub use users::{AuthSettings, Rehashed, Users};
+pub use public_routes::PublicRoutes;
+pub use users::{AuthSettings, Authenticator, RehashedPassword};

@@ -15,9 +15,9 @@ use tokio::sync::Semaphore;
 use super::AuthError;
 
 /// The maximum number of users with a cached check.
-const REMEMBERED_MAX: usize = 10_000;
+const MAX_CACHED_USERS: usize = 10_000;
 /// The maximum number of pending checks.
-const WAITING_MAX: usize = 256;
+const MAX_PENDING_CHECKS: usize = 256;
 
 /// Hashes a password with Argon2id and a random salt. Returns a PHC string.
 ///
@@ -32,7 +32,7 @@ pub fn hash(password: &str) -> Result<String, String> {
 }
 
 /// The highest accepted bcrypt cost, at which a check takes a few seconds. InfluxDB uses 10.
-const COST_MAX: u32 = 15;
+const MAX_BCRYPT_COST: u32 = 15;
 
 /// Returns true if `hash` is a bcrypt hash, which is what InfluxDB stores.
 #[must_use]
@@ -56,7 +56,7 @@ pub fn is_hash(hash: &str) -> bool {
     match is_bcrypt(hash) {
         true => {
             let parts = hash.parse::<bcrypt::HashParts>();
-            parts.is_ok_and(|parts| parts.get_cost() <= COST_MAX)
+            parts.is_ok_and(|parts| parts.get_cost() <= MAX_BCRYPT_COST)
         }
         false => hash.starts_with("$argon2id$") && PasswordHash::new(hash).is_ok(),
     }
@@ -76,42 +76,42 @@ pub fn verify(password: &str, hash: &str) -> bool {
 }
 
 /// Checks passwords and caches successful checks.
-pub struct Passwords {
+pub struct PasswordChecker {
     /// Random for each process, so that the cached MACs are useless elsewhere.
     key: [u8; 32],
     /// The cached checks by user. A new hash invalidates the entry.
-    right: Mutex<HashMap<String, Remembered>>,
+    cache: Mutex<HashMap<String, CachedCheck>>,
     /// Allows one concurrent check per core.
-    turns: Arc<Semaphore>,
+    running_checks: Arc<Semaphore>,
     /// Bounds the pending checks.
-    places: Semaphore,
+    pending_checks: Semaphore,
     /// The hash to compare with if the user is unknown.
-    nobody: String,
+    dummy_hash: String,
 }
 
-struct Remembered {
+struct CachedCheck {
     hash: String,
     mac: Blake2sMac256,
     /// A caller has already started to replace the hash with a stronger one.
-    is_replaced: bool,
+    rehash_started: bool,
 }
 
-impl Default for Passwords {
+impl Default for PasswordChecker {
     fn default() -> Self {
         let mut key = [0; 32];
         OsRng.fill_bytes(&mut key);
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Self {
             key,
-            right: Mutex::default(),
-            turns: Arc::new(Semaphore::new(cores)),
-            places: Semaphore::new(WAITING_MAX),
-            nobody: hash("").unwrap_or_default(),
+            cache: Mutex::default(),
+            running_checks: Arc::new(Semaphore::new(cores)),
+            pending_checks: Semaphore::new(MAX_PENDING_CHECKS),
+            dummy_hash: hash("").unwrap_or_default(),
         }
     }
 }
 
-impl Passwords {
+impl PasswordChecker {
     /// Returns true if `password` matches the `hash` of `user`. For an unknown user, `None` takes equally long and
     /// never matches, so that timing does not reveal which users exist.
     ///
@@ -125,25 +125,28 @@ impl Passwords {
     ) -> Result<bool, AuthError> {
         let mac = self.mac(user, password);
         if let Some(hash) = hash
-            && self.remembers(user, hash, &mac)
+            && self.is_cached(user, hash, &mac)
         {
             return Ok(true);
         }
-        let _place = self.places.try_acquire().map_err(|_| AuthError::Busy)?;
-        let turn = self.turns.clone().acquire_owned().await;
-        let turn = turn.map_err(|_| AuthError::Busy)?;
-        let known = hash.is_some();
-        let against = hash.unwrap_or(&self.nobody).to_string();
-        let (given, compared) = (password.to_string(), against.clone());
-        let checked = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
-            verify(&given, &compared)
+        let _pending_permit = self
+            .pending_checks
+            .try_acquire()
+            .map_err(|_| AuthError::Busy)?;
+        let permit = self.running_checks.clone().acquire_owned().await;
+        let permit = permit.map_err(|_| AuthError::Busy)?;
+        let user_exists = hash.is_some();
+        let expected_hash = hash.unwrap_or(&self.dummy_hash).to_string();
+        let (owned_password, owned_hash) = (password.to_string(), expected_hash.clone());
+        let task = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            verify(&owned_password, &owned_hash)
         });
-        let right = checked.await.unwrap_or(false) && known;
-        if right {
-            self.remember(user, against, mac);
+        let is_valid = task.await.unwrap_or(false) && user_exists;
+        if is_valid {
+            self.cache_check(user, expected_hash, mac);
         }
-        Ok(right)
+        Ok(is_valid)
     }
 
     /// Returns true for the first caller that wants to rehash the password after a successful check. Rehashing costs
@@ -152,19 +155,19 @@ impl Passwords {
     /// Only bcrypt hashes are replaced, and only if the check verified all of `password`. Hashing a mistyped password
     /// would lock the user out.
     #[must_use]
-    pub fn begins_replacement(&self, user: &str, password: &str, hash: &str) -> bool {
+    pub fn try_begin_rehash(&self, user: &str, password: &str, hash: &str) -> bool {
         if !is_bcrypt(hash) || !is_unambiguous_in_bcrypt(password) {
             return false;
         }
-        let mut right = self.right.lock();
-        let known = right.get_mut(user).filter(|known| known.hash == hash);
-        known.is_some_and(|known| !std::mem::replace(&mut known.is_replaced, true))
+        let mut cache = self.cache.lock();
+        let entry = cache.get_mut(user).filter(|entry| entry.hash == hash);
+        entry.is_some_and(|entry| !std::mem::replace(&mut entry.rehash_started, true))
     }
 
     /// The number of users with a cached check.
     #[must_use]
-    pub fn remembered(&self) -> usize {
-        self.right.lock().len()
+    pub fn cached_count(&self) -> usize {
+        self.cache.lock().len()
     }
 
     fn mac(&self, user: &str, password: &str) -> Blake2sMac256 {
@@ -176,31 +179,31 @@ impl Passwords {
         mac
     }
 
-    fn remembers(&self, user: &str, hash: &str, mac: &Blake2sMac256) -> bool {
-        let right = self.right.lock();
-        let Some(known) = right.get(user).filter(|known| known.hash == hash) else {
+    fn is_cached(&self, user: &str, hash: &str, mac: &Blake2sMac256) -> bool {
+        let cache = self.cache.lock();
+        let Some(entry) = cache.get(user).filter(|entry| entry.hash == hash) else {
             return false;
         };
         // In constant time.
         mac.clone()
-            .verify(&known.mac.clone().finalize_fixed())
+            .verify(&entry.mac.clone().finalize_fixed())
             .is_ok()
     }
 
-    fn remember(&self, user: &str, hash: String, mac: Blake2sMac256) {
-        let mut right = self.right.lock();
-        if right.len() >= REMEMBERED_MAX && !right.contains_key(user) {
-            right.clear();
+    fn cache_check(&self, user: &str, hash: String, mac: Blake2sMac256) {
+        let mut cache = self.cache.lock();
+        if cache.len() >= MAX_CACHED_USERS && !cache.contains_key(user) {
+            cache.clear();
         }
         // Several checks of the same user can run at a time.
-        let known = right.get(user).filter(|known| known.hash == hash);
-        let is_replaced = known.is_some_and(|known| known.is_replaced);
-        let checked = Remembered {
+        let entry = cache.get(user).filter(|entry| entry.hash == hash);
+        let rehash_started = entry.is_some_and(|entry| entry.rehash_started);
+        let new_entry = CachedCheck {
             hash,
             mac,
-            is_replaced,
+            rehash_started,
         };
-        right.insert(user.to_string(), checked);
+        cache.insert(user.to_string(), new_entry);
     }
 }
 
@@ -209,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_password_itself_passes_and_hashes_differ() {
+    fn hash_is_salted_and_matches_only_its_password() {
         let first = hash("secret").unwrap();
         assert!(first.starts_with("$argon2id$"));
         assert!(verify("secret", &first));
@@ -219,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn hashes_of_influxdb_are_checked() {
+    fn verifies_influxdb_bcrypt_hashes() {
         let hash = bcrypt::hash("secret", 4).unwrap();
         // Go's library writes an older name of the same algorithm.
         let hash = hash.replace("$2b$", "$2a$");
@@ -231,11 +234,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_new_hash_makes_the_old_password_wrong_at_once() {
-        let passwords = Passwords::default();
+    async fn new_hash_invalidates_cached_password() {
+        let passwords = PasswordChecker::default();
         let old = hash("old").unwrap();
         assert_eq!(passwords.check("me", "old", Some(&old)).await, Ok(true));
-        assert_eq!(passwords.remembered(), 1);
+        assert_eq!(passwords.cached_count(), 1);
         assert_eq!(passwords.check("me", "old", Some(&old)).await, Ok(true));
         assert_eq!(passwords.check("me", "new", Some(&old)).await, Ok(false));
         let new = hash("new").unwrap();
@@ -244,31 +247,31 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_hash_is_replaced_once_however_many_log_in() {
-        let passwords = Passwords::default();
+    async fn concurrent_logins_rehash_once() {
+        let passwords = PasswordChecker::default();
         let old = bcrypt::hash("secret", 4).unwrap();
-        assert!(!passwords.begins_replacement("me", "secret", &old));
+        assert!(!passwords.try_begin_rehash("me", "secret", &old));
         let mut replacements = 0;
         for _ in 0..2 {
             let log_in = || passwords.check("me", "secret", Some(&old));
-            let (one, other) = tokio::join!(log_in(), log_in());
-            assert_eq!((one, other), (Ok(true), Ok(true)));
+            let (first, second) = tokio::join!(log_in(), log_in());
+            assert_eq!((first, second), (Ok(true), Ok(true)));
             for _ in 0..2 {
-                replacements += u32::from(passwords.begins_replacement("me", "secret", &old));
+                replacements += u32::from(passwords.try_begin_rehash("me", "secret", &old));
             }
         }
         assert_eq!(replacements, 1);
         let next = bcrypt::hash("next", 4).unwrap();
         assert_eq!(passwords.check("me", "next", Some(&next)).await, Ok(true));
-        assert!(passwords.begins_replacement("me", "next", &next));
+        assert!(passwords.try_begin_rehash("me", "next", &next));
     }
 
     #[tokio::test]
-    async fn login_that_bcrypt_cannot_tell_from_others_keeps_the_hash() {
+    async fn ambiguous_bcrypt_login_does_not_rehash() {
         let prefix = "é".repeat(BCRYPT_BYTES / 2);
         let long = format!("{prefix}right");
         let longest_exact = "x".repeat(BCRYPT_BYTES - 1);
-        for (password, login, is_replaced) in [
+        for (password, login, expected) in [
             (long.as_str(), format!("{prefix}wrong"), false),
             (&long, prefix.clone(), false),
             (&long, long.clone(), false),
@@ -276,18 +279,18 @@ mod tests {
             ("secret", "secret\0secret".to_string(), false),
             (&longest_exact, longest_exact.clone(), true),
         ] {
-            let passwords = Passwords::default();
+            let passwords = PasswordChecker::default();
             let hash = bcrypt::hash(password, 4).unwrap();
             assert_eq!(passwords.check("me", &login, Some(&hash)).await, Ok(true));
-            let begins = passwords.begins_replacement("me", &login, &hash);
-            assert_eq!(begins, is_replaced, "{login:?}");
+            let rehash_started = passwords.try_begin_rehash("me", &login, &hash);
+            assert_eq!(rehash_started, expected, "{login:?}");
         }
     }
 
     #[tokio::test]
-    async fn an_unknown_user_is_never_right() {
-        let passwords = Passwords::default();
+    async fn unknown_user_fails_check() {
+        let passwords = PasswordChecker::default();
         assert_eq!(passwords.check("who", "", None).await, Ok(false));
-        assert_eq!(passwords.remembered(), 0);
+        assert_eq!(passwords.cached_count(), 0);
     }
 }

@@ -7,11 +7,11 @@
 
 use influxql::ast::Statement;
 use query::error::QueryError;
-use query::kind::{Effect, kind_of};
+use query::kind::{StatementEffect, statement_kind};
 use storage::{DatabasePin, Engine, Schema};
 
 use super::authorize::authorize_statement;
-use super::privileges::{Need, needs};
+use super::privileges::{RequiredPrivilege, required_privileges};
 use super::{Forbidden, Identity};
 
 /// The permission to execute one statement.
@@ -44,22 +44,24 @@ impl Permit {
         schema: &Schema,
     ) -> Result<Self, Forbidden> {
         let identity = identity.refreshed(schema);
-        let person = match &identity {
-            Identity::Person(person) if !person.admin => person,
-            Identity::Nobody if schema.has_admin() => {
+        let user = match &identity {
+            Identity::User(user) if !user.admin => user,
+            Identity::Anonymous if schema.has_admin() => {
                 return Err(Forbidden::AdminCreated);
             }
             _ => return Ok(Self::unpinned(identity)),
         };
         authorize_statement(&identity, statement, database)?;
         let pins = if lists_by_privilege(statement) {
-            let databases = person.privileges.keys();
+            let databases = user.privileges.keys();
             databases.map(|name| schema.pin(name)).collect()
         } else {
-            let needs = needs(statement, database).into_iter();
-            let pins = needs.filter_map(|need| match need {
-                Need::Read(name) | Need::Write(name) | Need::All(name) => Some(schema.pin(&name)),
-                Need::Admin => None,
+            let requirements = required_privileges(statement, database).into_iter();
+            let pins = requirements.filter_map(|requirement| match requirement {
+                RequiredPrivilege::Read(name)
+                | RequiredPrivilege::Write(name)
+                | RequiredPrivilege::All(name) => Some(schema.pin(&name)),
+                RequiredPrivilege::Admin => None,
             });
             pins.collect()
         };
@@ -80,11 +82,12 @@ impl Permit {
 
 /// Some `SHOW` statements list the contents of every database that the user may read.
 fn lists_by_privilege(statement: &Statement) -> bool {
-    kind_of(statement).effect == Effect::Reads && !matches!(statement, Statement::Select(_))
+    statement_kind(statement).effect == StatementEffect::Reads
+        && !matches!(statement, Statement::Select(_))
 }
 
 impl From<Forbidden> for QueryError {
-    fn from(refusal: Forbidden) -> Self {
-        QueryError::Invalid(refusal.to_string())
+    fn from(error: Forbidden) -> Self {
+        QueryError::Invalid(error.to_string())
     }
 }

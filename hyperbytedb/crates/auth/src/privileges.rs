@@ -7,7 +7,7 @@ use influxql::ast::{Source, Statement};
 
 /// A privilege that a statement requires.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Need {
+pub enum RequiredPrivilege {
     Admin,
     Read(String),
     Write(String),
@@ -18,40 +18,47 @@ pub enum Need {
 /// The privileges that a statement requires, in the order in which InfluxDB checks them. `database` is the default for
 /// names without a database. Empty if every user may execute the statement.
 #[must_use]
-pub fn needs(statement: &Statement, database: &str) -> Vec<Need> {
-    let own = |named: &Option<String>| named.clone().unwrap_or_else(|| database.to_string());
-    let show = |named: &Option<String>, sources: &[Source]| {
-        let mut needs = vec![Need::Read(own(named))];
-        read_sources(sources, &own(named), &mut needs);
-        needs
+pub fn required_privileges(statement: &Statement, database: &str) -> Vec<RequiredPrivilege> {
+    let resolve = |name: &Option<String>| name.clone().unwrap_or_else(|| database.to_string());
+    let show_privileges = |name: &Option<String>, sources: &[Source]| {
+        let mut required = vec![RequiredPrivilege::Read(resolve(name))];
+        add_read_privileges(sources, &resolve(name), &mut required);
+        required
     };
     match statement {
         Statement::Select(select) | Statement::Explain { select, .. } => {
-            let mut needs = Vec::new();
-            select_needs(select, database, &mut needs);
-            needs
+            let mut required = Vec::new();
+            add_select_privileges(select, database, &mut required);
+            required
         }
         Statement::CreateContinuousQuery(create) => {
-            let mut needs = vec![Need::Read(create.database.clone())];
-            select_needs(&create.select, &create.database, &mut needs);
+            let mut required = vec![RequiredPrivilege::Read(create.database.clone())];
+            add_select_privileges(&create.select, &create.database, &mut required);
             if create.backfill.is_some() {
-                needs.push(Need::Write(create.database.clone()));
+                required.push(RequiredPrivilege::Write(create.database.clone()));
             }
-            needs
+            required
         }
         // Backfills also need the privileges of the stored query, which `statements::backfills` checks.
         Statement::Backfill { database, .. }
         | Statement::KillBackfill { database, .. }
-        | Statement::DropContinuousQuery { database, .. } => vec![Need::Write(database.clone())],
-        Statement::Delete(delete) | Statement::DropSeries(delete) => {
-            let mut named = Vec::new();
-            databases_of(&delete.sources, database, &mut named);
-            if named.is_empty() {
-                named.push(database.to_string());
-            }
-            named.into_iter().map(Need::Write).collect()
+        | Statement::DropContinuousQuery { database, .. } => {
+            vec![RequiredPrivilege::Write(database.clone())]
         }
-        Statement::AlterMeasurement(alter) => vec![Need::All(own(&alter.database))],
+        Statement::Delete(delete) | Statement::DropSeries(delete) => {
+            let mut databases = Vec::new();
+            collect_databases(&delete.sources, database, &mut databases);
+            if databases.is_empty() {
+                databases.push(database.to_string());
+            }
+            databases
+                .into_iter()
+                .map(RequiredPrivilege::Write)
+                .collect()
+        }
+        Statement::AlterMeasurement(alter) => {
+            vec![RequiredPrivilege::All(resolve(&alter.database))]
+        }
         // Both list only objects that the user may see.
         Statement::ShowDatabases
         | Statement::ShowMeasurements(ShowMeasurements {
@@ -59,18 +66,24 @@ pub fn needs(statement: &Statement, database: &str) -> Vec<Need> {
             ..
         }) => Vec::new(),
         Statement::ShowBackfills | Statement::ShowContinuousQueries | Statement::ShowQueries => {
-            vec![Need::Read(database.to_string())]
+            vec![RequiredPrivilege::Read(database.to_string())]
         }
-        Statement::ShowRetentionPolicies { database: named } => vec![Need::Read(own(named))],
-        Statement::ShowMeasurements(show) => vec![Need::Read(own(&show.database))],
-        Statement::ShowSeries(s) | Statement::ShowFieldKeys(s) => show(&s.database, &s.sources),
-        Statement::ShowTagKeys(s) => show(&s.show.database, &s.show.sources),
-        Statement::ShowTagValues(s) => show(&s.show.database, &s.show.sources),
+        Statement::ShowRetentionPolicies { database: name } => {
+            vec![RequiredPrivilege::Read(resolve(name))]
+        }
+        Statement::ShowMeasurements(show) => vec![RequiredPrivilege::Read(resolve(&show.database))],
+        Statement::ShowSeries(s) | Statement::ShowFieldKeys(s) => {
+            show_privileges(&s.database, &s.sources)
+        }
+        Statement::ShowTagKeys(s) => show_privileges(&s.show.database, &s.show.sources),
+        Statement::ShowTagValues(s) => show_privileges(&s.show.database, &s.show.sources),
         Statement::ShowSeriesCardinality(s)
         | Statement::ShowMeasurementCardinality(s)
         | Statement::ShowFieldKeyCardinality(s)
-        | Statement::ShowTagKeyCardinality(s) => show(&s.database, &s.sources),
-        Statement::ShowTagValuesCardinality(s) => show(&s.show.database, &s.show.sources),
+        | Statement::ShowTagKeyCardinality(s) => show_privileges(&s.database, &s.sources),
+        Statement::ShowTagValuesCardinality(s) => {
+            show_privileges(&s.show.database, &s.show.sources)
+        }
         Statement::AlterRetentionPolicy(_)
         | Statement::CreateDatabase(_)
         | Statement::CreateRetentionPolicy(_)
@@ -93,42 +106,46 @@ pub fn needs(statement: &Statement, database: &str) -> Vec<Need> {
         | Statement::ShowShards
         | Statement::ShowStats { .. }
         | Statement::ShowSubscriptions
-        | Statement::ShowUsers => vec![Need::Admin],
+        | Statement::ShowUsers => vec![RequiredPrivilege::Admin],
     }
 }
 
-fn select_needs(select: &SelectStatement, database: &str, needs: &mut Vec<Need>) {
-    read_sources(&select.sources, database, needs);
+fn add_select_privileges(
+    select: &SelectStatement,
+    database: &str,
+    required: &mut Vec<RequiredPrivilege>,
+) {
+    add_read_privileges(&select.sources, database, required);
     if let Some(target) = &select.target {
-        let written = target.database.as_deref().unwrap_or(database);
-        needs.push(Need::Write(written.to_string()));
+        let target_database = target.database.as_deref().unwrap_or(database);
+        required.push(RequiredPrivilege::Write(target_database.to_string()));
     }
 }
 
-fn read_sources(sources: &[Source], database: &str, needs: &mut Vec<Need>) {
-    let mut named = Vec::new();
-    databases_of(sources, database, &mut named);
-    for database in named {
-        let need = Need::Read(database);
-        if !needs.contains(&need) {
-            needs.push(need);
+fn add_read_privileges(sources: &[Source], database: &str, required: &mut Vec<RequiredPrivilege>) {
+    let mut databases = Vec::new();
+    collect_databases(sources, database, &mut databases);
+    for database in databases {
+        let privilege = RequiredPrivilege::Read(database);
+        if !required.contains(&privilege) {
+            required.push(privilege);
         }
     }
 }
 
 /// The databases of measurements, including those in subqueries at any depth (the parser limits it).
-fn databases_of(sources: &[Source], database: &str, named: &mut Vec<String>) {
+fn collect_databases(sources: &[Source], database: &str, databases: &mut Vec<String>) {
     for source in sources {
         match source {
             Source::Measurement(measurement) => {
-                let own = measurement.database.as_deref();
-                let own = own.filter(|name| !name.is_empty()).unwrap_or(database);
-                named.push(own.to_string());
+                let name = measurement.database.as_deref();
+                let name = name.filter(|name| !name.is_empty()).unwrap_or(database);
+                databases.push(name.to_string());
             }
             Source::Subquery(select) => {
-                databases_of(&select.sources, database, named);
+                collect_databases(&select.sources, database, databases);
                 if let Some(target) = &select.target {
-                    named.extend(target.database.clone());
+                    databases.extend(target.database.clone());
                 }
             }
         }

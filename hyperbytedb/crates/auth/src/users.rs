@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use hyper::http::request::Parts;
 use storage::Engine;
 
-use super::{AuthError, Credentials, Identity, Passwords, Person, jwt};
+use super::{AuthError, AuthenticatedUser, Credentials, Identity, PasswordChecker, jwt};
 
 /// `[auth]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,45 +18,45 @@ pub struct AuthSettings {
 
 /// A new hash of a user's password, in place of a weaker one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rehashed {
+pub struct RehashedPassword {
     pub name: String,
     pub old: String,
     pub new: String,
 }
 
 /// Stores a new hash. May block.
-type Store = Arc<dyn Fn(Rehashed) + Send + Sync>;
+type StoreHashFn = Arc<dyn Fn(RehashedPassword) + Send + Sync>;
 
 /// Authenticates the users of a node.
-pub struct Users {
+pub struct Authenticator {
     engine: Arc<Engine>,
-    store: Store,
+    store_hash: StoreHashFn,
     settings: AuthSettings,
-    passwords: Passwords,
+    passwords: PasswordChecker,
     /// The server itself creates the first admin, not a client.
     expects_admin: AtomicBool,
 }
 
-impl Users {
+impl Authenticator {
     /// `store` receives a new hash when a user imported from InfluxDB logs in for the first time.
     #[must_use]
     pub fn new(
         engine: Arc<Engine>,
         settings: AuthSettings,
-        store: impl Fn(Rehashed) + Send + Sync + 'static,
+        store: impl Fn(RehashedPassword) + Send + Sync + 'static,
     ) -> Self {
         Self {
             engine,
-            store: Arc::new(store),
+            store_hash: Arc::new(store),
             settings,
-            passwords: Passwords::default(),
+            passwords: PasswordChecker::default(),
             expects_admin: AtomicBool::new(false),
         }
     }
 
     /// Returns true if authentication is on.
     #[must_use]
-    pub fn are_required(&self) -> bool {
+    pub fn is_enabled(&self) -> bool {
         self.settings.enabled
     }
 
@@ -80,11 +80,11 @@ impl Users {
                 let reason = "the first admin is being created".to_string();
                 return Err(AuthError::NoAdminYet(reason));
             }
-            return Ok(Identity::Nobody);
+            return Ok(Identity::Anonymous);
         }
-        match Credentials::of(request)? {
+        match Credentials::from_request(request)? {
             Credentials::Password { user, password } => self.log_in(&user, &password).await,
-            Credentials::Bearer(token) => self.trust(&token),
+            Credentials::Bearer(token) => self.log_in_with_token(&token),
         }
     }
 
@@ -92,11 +92,11 @@ impl Users {
     ///
     /// # Errors
     /// When the user does not exist ([`AuthError::UserNotFound`]).
-    pub fn named(&self, name: Option<&str>) -> Result<Identity, AuthError> {
+    pub fn identity_by_name(&self, name: Option<&str>) -> Result<Identity, AuthError> {
         match name {
             Some(name) if self.settings.enabled => {
-                let person = self.person(name).ok_or(AuthError::UserNotFound)?.1;
-                Ok(Identity::Person(Arc::new(person)))
+                let authenticated = self.find_user(name).ok_or(AuthError::UserNotFound)?.1;
+                Ok(Identity::User(Arc::new(authenticated)))
             }
             _ => Ok(Identity::Server),
         }
@@ -106,38 +106,38 @@ impl Users {
         if user.is_empty() {
             return Err(AuthError::UsernameRequired);
         }
-        let known = self.person(user);
-        let hash = known.as_ref().map(|(hash, _)| hash.as_str());
-        let right = self.passwords.check(user, password, hash).await?;
-        let Some((hash, person)) = known.filter(|_| right) else {
+        let account = self.find_user(user);
+        let hash = account.as_ref().map(|(hash, _)| hash.as_str());
+        let is_valid = self.passwords.check(user, password, hash).await?;
+        let Some((hash, authenticated)) = account.filter(|_| is_valid) else {
             return Err(AuthError::Failed);
         };
-        if self.passwords.begins_replacement(user, password, &hash) {
+        if self.passwords.try_begin_rehash(user, password, &hash) {
             let (name, password) = (user.to_string(), password.to_string());
-            let store = self.store.clone();
+            let store = self.store_hash.clone();
             tokio::task::spawn_blocking(move || {
                 if let Ok(new) = super::hash(&password) {
                     let old = hash;
-                    store(Rehashed { name, old, new });
+                    store(RehashedPassword { name, old, new });
                 }
             });
         }
-        Ok(Identity::Person(Arc::new(person)))
+        Ok(Identity::User(Arc::new(authenticated)))
     }
 
-    fn trust(&self, token: &str) -> Result<Identity, AuthError> {
+    fn log_in_with_token(&self, token: &str) -> Result<Identity, AuthError> {
         if self.settings.jwt_secret.is_empty() {
             return Err(AuthError::BearerDisabled);
         }
-        let name = jwt::user_of(token, &self.settings.jwt_secret)?;
-        let (_, person) = self.person(&name).ok_or(AuthError::UserNotFound)?;
-        Ok(Identity::Person(Arc::new(person)))
+        let name = jwt::verify_token(token, &self.settings.jwt_secret)?;
+        let (_, authenticated) = self.find_user(&name).ok_or(AuthError::UserNotFound)?;
+        Ok(Identity::User(Arc::new(authenticated)))
     }
 
-    fn person(&self, name: &str) -> Option<(String, Person)> {
+    fn find_user(&self, name: &str) -> Option<(String, AuthenticatedUser)> {
         self.engine.with_schema(|schema| {
             let user = schema.user(name).ok()?;
-            Some((user.hash.clone(), Person::from(user)))
+            Some((user.hash.clone(), AuthenticatedUser::from(user)))
         })
     }
 }

@@ -17,25 +17,25 @@ const SUCCESS: u32 = 0;
 pub(crate) struct Connection {
     functions: &'static Functions,
     /// The location of the connection's handle in the library.
-    place: *mut Handle,
+    handle_ptr: *mut Handle,
 }
 
 /// Arrow data that queries can read as a table.
-pub(crate) struct Table {
+pub(crate) struct RegisteredTable {
     name: CString,
     /// Must stay at its address until the name is unregistered, since the engine keeps the address.
     stream: Box<FFI_ArrowArrayStream>,
 }
 
 /// The engine's result of a query.
-struct Answer<'a> {
+struct QueryResult<'a> {
     connection: &'a Connection,
     handle: Handle,
 }
 
 /// The batches of a running query.
-pub(crate) struct Stream<'a> {
-    answer: Answer<'a>,
+pub(crate) struct ResultStream<'a> {
+    result: QueryResult<'a>,
     has_ended: bool,
 }
 
@@ -50,25 +50,29 @@ impl Connection {
             .collect::<Result<_, _>>()?;
         let pointers: Vec<_> = arguments.iter().map(|text| text.as_ptr()).collect();
         // SAFETY: the library reads this many strings, and only during the call.
-        let place = unsafe { (functions.chdb_connect)(pointers.len() as c_int, pointers.as_ptr()) };
+        let handle_ptr =
+            unsafe { (functions.chdb_connect)(pointers.len() as c_int, pointers.as_ptr()) };
         // SAFETY: a non-null pointer points to a handle, which is null if there is no connection.
-        if place.is_null() || unsafe { *place }.is_null() {
+        if handle_ptr.is_null() || unsafe { *handle_ptr }.is_null() {
             return Err(ChdbError::Start("could not open a connection".to_string()));
         }
-        Ok(Self { functions, place })
+        Ok(Self {
+            functions,
+            handle_ptr,
+        })
     }
 
     fn handle(&self) -> Handle {
         // SAFETY: `open` has checked the handle, and only the drop below closes it.
-        unsafe { *self.place }
+        unsafe { *self.handle_ptr }
     }
 
     /// Makes Arrow data available as the table `ArrowStream('name')`.
     ///
     /// # Errors
     /// When the engine rejects the table.
-    pub fn register(&self, name: &str, reader: TableReader) -> Result<Table, ChdbError> {
-        let mut table = Table {
+    pub fn register(&self, name: &str, reader: TableReader) -> Result<RegisteredTable, ChdbError> {
+        let mut table = RegisteredTable {
             name: c_string(name)?,
             stream: Box::new(FFI_ArrowArrayStream::new(reader)),
         };
@@ -85,7 +89,7 @@ impl Connection {
     }
 
     /// Unregisters a table. A table that a query has consumed is already gone.
-    pub fn unregister(&self, table: Table) {
+    pub fn unregister(&self, table: RegisteredTable) {
         // SAFETY: the name and the stream behind it exist until the end of this function.
         unsafe {
             (self.functions.chdb_arrow_unregister_table)(self.handle(), table.name.as_ptr());
@@ -108,7 +112,7 @@ impl Connection {
                 null(),
             )
         };
-        Answer::new(self, handle)?;
+        QueryResult::new(self, handle)?;
         Ok(ArrowArrayStreamReader::try_new(stream)?)
     }
 
@@ -116,7 +120,7 @@ impl Connection {
     ///
     /// # Errors
     /// When the engine rejects the query.
-    pub fn stream(&self, sql: &str) -> Result<Stream<'_>, ChdbError> {
+    pub fn stream(&self, sql: &str) -> Result<ResultStream<'_>, ChdbError> {
         // SAFETY: the text is read during the call; null requests the default types.
         let handle = unsafe {
             (self.functions.chdb_stream_query_arrow_n)(
@@ -126,8 +130,8 @@ impl Connection {
                 null(),
             )
         };
-        Ok(Stream {
-            answer: Answer::new(self, handle)?,
+        Ok(ResultStream {
+            result: QueryResult::new(self, handle)?,
             has_ended: false,
         })
     }
@@ -136,44 +140,44 @@ impl Connection {
 impl Drop for Connection {
     fn drop(&mut self) {
         // SAFETY: the connection is open, and nothing uses it any more.
-        unsafe { (self.functions.chdb_close_conn)(self.place) };
+        unsafe { (self.functions.chdb_close_conn)(self.handle_ptr) };
     }
 }
 
-impl<'a> Answer<'a> {
+impl<'a> QueryResult<'a> {
     fn new(connection: &'a Connection, handle: Handle) -> Result<Self, ChdbError> {
         if handle.is_null() {
             return Err(ChdbError::Query(
                 "the embedded engine returned no result".to_string(),
             ));
         }
-        let answer = Self { connection, handle };
-        match answer.error() {
-            Some(error) => Err(ChdbError::of_text(error)),
-            None => Ok(answer),
+        let result = Self { connection, handle };
+        match result.error() {
+            Some(error) => Err(ChdbError::from_message(error)),
+            None => Ok(result),
         }
     }
 
     fn error(&self) -> Option<String> {
         // SAFETY: the handle is valid until the drop below.
-        let text = unsafe { (self.connection.functions.chdb_result_error)(self.handle) };
-        if text.is_null() {
+        let message = unsafe { (self.connection.functions.chdb_result_error)(self.handle) };
+        if message.is_null() {
             return None;
         }
         // SAFETY: the library's strings are NUL-terminated, and this one exists as long as the handle.
-        let text = unsafe { CStr::from_ptr(text) }.to_string_lossy();
-        (!text.is_empty()).then(|| text.into_owned())
+        let message = unsafe { CStr::from_ptr(message) }.to_string_lossy();
+        (!message.is_empty()).then(|| message.into_owned())
     }
 }
 
-impl Drop for Answer<'_> {
+impl Drop for QueryResult<'_> {
     fn drop(&mut self) {
         // SAFETY: the result exists, and nothing uses it any more.
         unsafe { (self.connection.functions.chdb_destroy_query_result)(self.handle) };
     }
 }
 
-impl Iterator for Stream<'_> {
+impl Iterator for ResultStream<'_> {
     type Item = Result<RecordBatch, ChdbError>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -186,24 +190,24 @@ impl Iterator for Stream<'_> {
     }
 }
 
-impl Stream<'_> {
+impl ResultStream<'_> {
     fn fetch(&mut self) -> Result<Option<RecordBatch>, ChdbError> {
-        let connection = self.answer.connection;
+        let connection = self.result.connection;
         let mut stream = FFI_ArrowArrayStream::empty();
         // SAFETY: both handles are valid; the stream is filled during the call.
         let state = unsafe {
             (connection.functions.chdb_stream_fetch_arrow)(
                 connection.handle(),
-                self.answer.handle,
+                self.result.handle,
                 &raw mut stream,
             )
         };
         if state != SUCCESS {
-            let error = self.answer.error();
+            let error = self.result.error();
             let error = error.unwrap_or_else(|| {
                 "could not fetch the next rows from the embedded engine".to_string()
             });
-            return Err(ChdbError::of_text(error));
+            return Err(ChdbError::from_message(error));
         }
         if !has_schema(&mut stream) {
             return Ok(None);
@@ -214,15 +218,15 @@ impl Stream<'_> {
     }
 }
 
-impl Drop for Stream<'_> {
+impl Drop for ResultStream<'_> {
     fn drop(&mut self) {
         if !self.has_ended {
-            let connection = self.answer.connection;
+            let connection = self.result.connection;
             // SAFETY: both handles are valid, and the query is still running.
             unsafe {
                 (connection.functions.chdb_stream_cancel_query)(
                     connection.handle(),
-                    self.answer.handle,
+                    self.result.handle,
                 );
             }
         }

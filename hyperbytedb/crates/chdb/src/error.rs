@@ -23,19 +23,19 @@ const MEMORY_LIMIT_EXCEEDED: &str = "Code: 241.";
 
 impl From<arrow_schema::ArrowError> for ChdbError {
     fn from(error: arrow_schema::ArrowError) -> Self {
-        ChdbError::of_text(error.to_string())
+        ChdbError::from_message(error.to_string())
     }
 }
 
 impl ChdbError {
     /// Converts the engine's message by its error code.
-    pub(crate) fn of_text(text: String) -> Self {
-        if text.contains(TIMEOUT_EXCEEDED) {
+    pub(crate) fn from_message(message: String) -> Self {
+        if message.contains(TIMEOUT_EXCEEDED) {
             ChdbError::Timeout
-        } else if text.contains(MEMORY_LIMIT_EXCEEDED) {
+        } else if message.contains(MEMORY_LIMIT_EXCEEDED) {
             ChdbError::Memory
         } else {
-            ChdbError::Query(text)
+            ChdbError::Query(message)
         }
     }
 }

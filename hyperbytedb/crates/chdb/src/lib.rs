@@ -14,6 +14,6 @@ mod sql;
 mod worker;
 
 pub use error::ChdbError;
-pub use library::leave;
-pub use pool::{Batches, Pool, PoolStatus, Query, TableReader};
+pub use library::exit_if_loaded;
+pub use pool::{Pool, PoolStatus, Query, ResultBatches, TableReader};
 pub use sql::{identifier, literal};

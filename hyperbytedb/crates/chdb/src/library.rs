@@ -13,8 +13,8 @@ use libloading::Library;
 use crate::error::ChdbError;
 
 /// The release that this crate is written for; `scripts/setup` downloads it.
-const ENGINE: &str = "26.7.3";
-const NAME: &str = "libchdb.so";
+const ENGINE_VERSION: &str = "26.7.3";
+const LIBRARY_NAME: &str = "libchdb.so";
 
 static FUNCTIONS: OnceLock<Functions> = OnceLock::new();
 
@@ -26,51 +26,54 @@ pub(crate) fn load() -> Result<&'static Functions, ChdbError> {
     if let Some(functions) = FUNCTIONS.get() {
         return Ok(functions);
     }
-    let path = find()?;
-    let fail = |error: libloading::Error| ChdbError::Start(format!("{}: {error}", path.display()));
+    let path = find_library()?;
+    let to_start_error =
+        |error: libloading::Error| ChdbError::Start(format!("{}: {error}", path.display()));
     // SAFETY: this is the engine that the crate was written for, and its initialization requires nothing of the
     // process.
-    let library = unsafe { Library::new(&path) }.map_err(fail)?;
+    let library = unsafe { Library::new(&path) }.map_err(to_start_error)?;
     // SAFETY: the declarations below match the library's header.
-    let functions = unsafe { Functions::find(&library) }.map_err(fail)?;
+    let functions = unsafe { Functions::find(&library) }.map_err(to_start_error)?;
     // The library's threads never end, so it must stay loaded until the process ends.
     std::mem::forget(library);
     Ok(FUNCTIONS.get_or_init(|| functions))
 }
 
 /// The directory where `scripts/setup` keeps the library. Users may put it there themselves.
-fn cache() -> PathBuf {
+fn cache_dir() -> PathBuf {
     let cache = std::env::var_os("HYPERBYTEDB_CACHE").map(PathBuf::from);
     let home = || std::env::home_dir().unwrap_or_default();
     cache
         .unwrap_or_else(|| home().join(".cache/hyperbytedb"))
-        .join(format!("libchdb/{ENGINE}-{ARCH}"))
+        .join(format!("libchdb/{ENGINE_VERSION}-{ARCH}"))
 }
 
 /// Looks for the library beside the program, as in packages and images, then in the cache.
-fn find() -> Result<PathBuf, ChdbError> {
+fn find_library() -> Result<PathBuf, ChdbError> {
     let program = std::env::current_exe().and_then(|program| program.canonicalize());
-    let beside = program
+    let program_dir = program
         .ok()
-        .and_then(|it| it.parent().map(Path::to_path_buf));
-    let cache = cache();
-    let places = beside.iter().chain([&cache]);
-    let found = places.map(|place| place.join(NAME)).find(|it| it.is_file());
-    found.ok_or_else(|| ChdbError::Start(how_to_get(&cache)))
+        .and_then(|path| path.parent().map(Path::to_path_buf));
+    let cache = cache_dir();
+    let directories = program_dir.iter().chain([&cache]);
+    let library_path = directories
+        .map(|directory| directory.join(LIBRARY_NAME))
+        .find(|path| path.is_file());
+    library_path.ok_or_else(|| ChdbError::Start(missing_library_message(&cache)))
 }
 
-fn how_to_get(directory: &Path) -> String {
+fn missing_library_message(directory: &Path) -> String {
     let directory = directory.display();
     format!(
-        "its library {NAME} is neither beside the program nor in {directory}. To get it: mkdir -p '{directory}' && \
-         curl -fL https://github.com/chdb-io/chdb-core/releases/download/v{ENGINE}/linux-{ARCH}-libchdb.tar.gz | \
+        "its library {LIBRARY_NAME} is neither beside the program nor in {directory}. To get it: mkdir -p '{directory}' && \
+         curl -fL https://github.com/chdb-io/chdb-core/releases/download/v{ENGINE_VERSION}/linux-{ARCH}-libchdb.tar.gz | \
          tar -xz -C '{directory}'"
     )
 }
 
 /// Ends the process at once and successfully, if the library is loaded. A normal exit runs the library's destructors,
 /// which free data that a running query still uses, and the process would die from a signal.
-pub fn leave() {
+pub fn exit_if_loaded() {
     // SAFETY: this function of the C library has no preconditions and does not return.
     unsafe extern "C" {
         safe fn _exit(status: c_int) -> !;

@@ -13,13 +13,13 @@ use arrow_array::{RecordBatch, RecordBatchReader};
 
 use crate::error::ChdbError;
 use crate::library;
-use crate::worker::{Job, run};
+use crate::worker::{QueryJob, run};
 
 /// Arrow data that a query can read once, as `ArrowStream('name')`.
 pub type TableReader = Box<dyn RecordBatchReader + Send>;
 
 /// The number of batches that may wait for their reader.
-const BATCHES_AHEAD: usize = 4;
+const MAX_BUFFERED_BATCHES: usize = 4;
 
 /// A query.
 pub struct Query {
@@ -31,26 +31,26 @@ pub struct Query {
     pub streamed: bool,
     /// Data that the engine may read during the query. It is released when the engine has ended the query, not when all
     /// batches have been read.
-    pub held: Option<Arc<dyn Any + Send + Sync>>,
+    pub keep_alive: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 /// Connections on threads of their own, which start with the first query.
 pub struct Pool {
     connections: usize,
-    scratch: String,
-    workers: OnceLock<Result<Workers, ChdbError>>,
-    load: Arc<Load>,
+    scratch_dir: String,
+    workers: OnceLock<Result<WorkerThreads, ChdbError>>,
+    load: Arc<PoolLoad>,
 }
 
 /// The threads, and the channel through which they receive queries.
-struct Workers {
-    jobs: SyncSender<Job>,
+struct WorkerThreads {
+    jobs: SyncSender<QueryJob>,
     threads: Vec<JoinHandle<()>>,
 }
 
 /// The current load of a pool.
 #[derive(Debug, Default)]
-pub(crate) struct Load {
+pub(crate) struct PoolLoad {
     pub waiting: AtomicUsize,
     pub busy: AtomicUsize,
 }
@@ -66,21 +66,21 @@ pub struct PoolStatus {
 }
 
 /// The batches of a result; dropping it stops the query.
-pub struct Batches {
+pub struct ResultBatches {
     receiver: Receiver<Result<RecordBatch, ChdbError>>,
 }
 
-impl Batches {
+impl ResultBatches {
     /// The next batch, or [`ChdbError::Timeout`] if it does not arrive in time. If this value is then dropped, the
     /// engine stops the query at its next batch.
     pub fn next_within(
         &mut self,
-        limit: Option<Duration>,
+        timeout: Option<Duration>,
     ) -> Option<Result<RecordBatch, ChdbError>> {
-        let Some(limit) = limit else {
+        let Some(timeout) = timeout else {
             return self.next();
         };
-        match self.receiver.recv_timeout(limit) {
+        match self.receiver.recv_timeout(timeout) {
             Ok(batch) => Some(batch),
             Err(RecvTimeoutError::Timeout) => Some(Err(ChdbError::Timeout)),
             Err(RecvTimeoutError::Disconnected) => None,
@@ -88,7 +88,7 @@ impl Batches {
     }
 }
 
-impl Iterator for Batches {
+impl Iterator for ResultBatches {
     type Item = Result<RecordBatch, ChdbError>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -97,16 +97,16 @@ impl Iterator for Batches {
 }
 
 impl Pool {
-    /// Creates a pool with the given number of connections. The engine writes temporary files below `scratch`, a
+    /// Creates a pool with the given number of connections. The engine writes temporary files below `scratch_dir`, a
     /// directory for this process alone, which is emptied first. Without such a directory, a killed engine would leave
     /// files in the system's temporary directory.
     ///
     /// # Errors
     /// When the directory cannot be created.
-    pub fn new(connections: usize, scratch: &Path) -> Result<Self, ChdbError> {
+    pub fn new(connections: usize, scratch_dir: &Path) -> Result<Self, ChdbError> {
         Ok(Self {
             connections: connections.max(1),
-            scratch: prepare(scratch)?,
+            scratch_dir: prepare_scratch_dir(scratch_dir)?,
             workers: OnceLock::new(),
             load: Arc::default(),
         })
@@ -120,31 +120,31 @@ impl Pool {
         self.workers().map(|_| ())
     }
 
-    fn workers(&self) -> Result<&Workers, ChdbError> {
-        let started = self.workers.get_or_init(|| {
-            let began = Instant::now();
-            let workers = Workers::start(self.connections, &self.scratch, &self.load);
+    fn workers(&self) -> Result<&WorkerThreads, ChdbError> {
+        let result = self.workers.get_or_init(|| {
+            let start = Instant::now();
+            let workers = WorkerThreads::start(self.connections, &self.scratch_dir, &self.load);
             match &workers {
-                Ok(_) => tracing::info!(elapsed = ?began.elapsed(), "embedded ClickHouse started"),
+                Ok(_) => tracing::info!(elapsed = ?start.elapsed(), "embedded ClickHouse started"),
                 Err(error) => tracing::warn!(%error, "embedded ClickHouse is unavailable"),
             }
             workers
         });
-        started.as_ref().map_err(Clone::clone)
+        result.as_ref().map_err(Clone::clone)
     }
 
     /// Starts a query, after waiting for a free connection.
     ///
     /// # Errors
     /// When the engine does not start or has stopped. Errors of the query itself are returned with the batches.
-    pub fn query(&self, query: Query) -> Result<Batches, ChdbError> {
+    pub fn query(&self, query: Query) -> Result<ResultBatches, ChdbError> {
         let workers = self.workers()?;
-        let (batches, receiver) = sync_channel(BATCHES_AHEAD);
+        let (batches, receiver) = sync_channel(MAX_BUFFERED_BATCHES);
         self.load.waiting.fetch_add(1, Ordering::Relaxed);
-        let sent = workers.jobs.send(Job { query, batches });
+        let send_result = workers.jobs.send(QueryJob { query, batches });
         self.load.waiting.fetch_sub(1, Ordering::Relaxed);
-        sent.map_err(|_| ChdbError::Stopped)?;
-        Ok(Batches { receiver })
+        send_result.map_err(|_| ChdbError::Stopped)?;
+        Ok(ResultBatches { receiver })
     }
 
     /// The current load.
@@ -158,23 +158,27 @@ impl Pool {
     }
 }
 
-impl Workers {
-    fn start(connections: usize, scratch: &str, load: &Arc<Load>) -> Result<Self, ChdbError> {
+impl WorkerThreads {
+    fn start(
+        connections: usize,
+        scratch_dir: &str,
+        load: &Arc<PoolLoad>,
+    ) -> Result<Self, ChdbError> {
         let functions = library::load()?;
         // SAFETY: this function may be called at any time. It disables the engine's signal handlers, since the process
         // has its own.
         unsafe { (functions.chdb_set_signal_handlers_enabled)(0) };
-        let (jobs, queue) = sync_channel::<Job>(0);
+        let (jobs, queue) = sync_channel::<QueryJob>(0);
         let queue = Arc::new(Mutex::new(queue));
         let mut threads = Vec::with_capacity(connections);
-        for number in 0..connections {
-            let (ready, started) = sync_channel(1);
-            let (queue, load, path) = (queue.clone(), load.clone(), scratch.to_string());
+        for index in 0..connections {
+            let (ready_sender, ready_receiver) = sync_channel(1);
+            let (queue, load, path) = (queue.clone(), load.clone(), scratch_dir.to_string());
             let thread = std::thread::Builder::new()
-                .name(format!("chdb-{number}"))
-                .spawn(move || run(&path, &ready, &queue, &load))
+                .name(format!("chdb-{index}"))
+                .spawn(move || run(&path, &ready_sender, &queue, &load))
                 .map_err(|error| ChdbError::Start(error.to_string()))?;
-            started.recv().unwrap_or_else(|_| {
+            ready_receiver.recv().unwrap_or_else(|_| {
                 Err(ChdbError::Start("its worker thread exited".to_string()))
             })?;
             threads.push(thread);
@@ -184,27 +188,28 @@ impl Workers {
 }
 
 /// Empties the directory and returns its absolute path, since the engine uses a current directory of its own.
-fn prepare(scratch: &Path) -> Result<String, ChdbError> {
-    let fail = |error: std::io::Error| ChdbError::Start(format!("{}: {error}", scratch.display()));
-    match std::fs::remove_dir_all(scratch) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(fail(error)),
+fn prepare_scratch_dir(scratch_dir: &Path) -> Result<String, ChdbError> {
+    let to_start_error =
+        |error: std::io::Error| ChdbError::Start(format!("{}: {error}", scratch_dir.display()));
+    match std::fs::remove_dir_all(scratch_dir) {
+        Err(error) if error.kind() != ErrorKind::NotFound => return Err(to_start_error(error)),
         _ => {}
     }
-    std::fs::create_dir_all(scratch).map_err(fail)?;
-    let path = scratch.canonicalize().map_err(fail)?;
+    std::fs::create_dir_all(scratch_dir).map_err(to_start_error)?;
+    let path = scratch_dir.canonicalize().map_err(to_start_error)?;
     let text = path.to_str().map(str::to_string);
     text.ok_or_else(|| ChdbError::Start(format!("{} is not UTF-8", path.display())))
 }
 
 impl Drop for Pool {
     fn drop(&mut self) {
-        let Some(Ok(Workers { jobs, threads })) = self.workers.take() else {
+        let Some(Ok(WorkerThreads { jobs, threads })) = self.workers.take() else {
             return;
         };
         drop(jobs);
         for thread in threads {
             // A worker that panicked has already reported it.
-            let _ended = thread.join();
+            let _join_result = thread.join();
         }
     }
 }

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quotes_and_backslashes_cannot_end_a_literal() {
+    fn quotes_and_backslashes_are_escaped() {
         assert_eq!(literal("a'b\\"), "'a\\'b\\\\'");
         assert_eq!(identifier("a`b'"), "`a\\`b'`");
     }

@@ -7,17 +7,17 @@ use std::sync::{Arc, Mutex};
 
 use crate::connection::Connection;
 use crate::error::ChdbError;
-use crate::pool::{Load, Query};
+use crate::pool::{PoolLoad, Query};
 
 /// A query, and the channel for its batches.
-pub(crate) struct Job {
+pub(crate) struct QueryJob {
     pub query: Query,
     pub batches: SyncSender<Result<RecordBatch, ChdbError>>,
 }
 
 /// The engine's default limits for statements are 256 KiB and 50,000 elements, which are too low for thousands of files
 /// or conditions. The statements of clients are limited before they get here.
-const LONG_STATEMENTS: [&str; 3] = [
+const STATEMENT_SIZE_SETTINGS: [&str; 3] = [
     "--max_query_size=1073741824",
     "--max_ast_elements=100000000",
     "--max_expanded_ast_elements=100000000",
@@ -27,19 +27,19 @@ const LONG_STATEMENTS: [&str; 3] = [
 pub(crate) fn run(
     path: &str,
     ready: &SyncSender<Result<(), ChdbError>>,
-    jobs: &Arc<Mutex<Receiver<Job>>>,
-    load: &Load,
+    jobs: &Arc<Mutex<Receiver<QueryJob>>>,
+    load: &PoolLoad,
 ) {
     let path = format!("--path={path}");
     let mut arguments = vec![path.as_str()];
-    arguments.extend(LONG_STATEMENTS);
+    arguments.extend(STATEMENT_SIZE_SETTINGS);
     let connection = match Connection::open(&arguments) {
         Ok(connection) => {
-            let _waited_for = ready.send(Ok(()));
+            let _send_result = ready.send(Ok(()));
             connection
         }
         Err(error) => {
-            let _waited_for = ready.send(Err(error));
+            let _send_result = ready.send(Err(error));
             return;
         }
     };
@@ -48,22 +48,22 @@ pub(crate) fn run(
             Ok(jobs) => jobs.recv(),
             Err(_) => return,
         };
-        let Ok(Job { mut query, batches }) = job else {
+        let Ok(QueryJob { mut query, batches }) = job else {
             return;
         };
-        let held = query.held.take();
+        let keep_alive = query.keep_alive.take();
         load.busy.fetch_add(1, Ordering::Relaxed);
-        let answered = answer(&connection, query, &batches);
-        drop(held);
+        let result = execute_query(&connection, query, &batches);
+        drop(keep_alive);
         load.busy.fetch_sub(1, Ordering::Relaxed);
-        if let Err(error) = answered {
+        if let Err(error) = result {
             // If the reader is gone, the error is not needed either.
-            let _left = batches.send(Err(error));
+            let _send_result = batches.send(Err(error));
         }
     }
 }
 
-fn answer(
+fn execute_query(
     connection: &Connection,
     query: Query,
     batches: &SyncSender<Result<RecordBatch, ChdbError>>,
@@ -83,10 +83,10 @@ fn answer(
         result = if query.streamed {
             connection
                 .stream(&query.sql)
-                .and_then(|found| send(found, batches))
+                .and_then(|stream| send_batches(stream, batches))
         } else {
-            let found = connection.query(&query.sql);
-            found.and_then(|found| send(found.map(|batch| Ok(batch?)), batches))
+            let reader = connection.query(&query.sql);
+            reader.and_then(|reader| send_batches(reader.map(|batch| Ok(batch?)), batches))
         };
     }
     for table in tables {
@@ -96,11 +96,11 @@ fn answer(
 }
 
 /// Sends batches until there are no more, or the reader is gone.
-fn send(
-    found: impl Iterator<Item = Result<RecordBatch, ChdbError>>,
+fn send_batches(
+    results: impl Iterator<Item = Result<RecordBatch, ChdbError>>,
     batches: &SyncSender<Result<RecordBatch, ChdbError>>,
 ) -> Result<(), ChdbError> {
-    for batch in found {
+    for batch in results {
         if batches.send(Ok(batch?)).is_err() {
             break;
         }

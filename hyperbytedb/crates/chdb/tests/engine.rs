@@ -17,12 +17,12 @@ fn run(pool: &Pool, sql: &str, streamed: bool) -> Result<Vec<RecordBatch>, ChdbE
         sql: sql.to_string(),
         tables: Vec::new(),
         streamed,
-        held: None,
+        keep_alive: None,
     })?
     .collect()
 }
 
-fn first(batches: &[RecordBatch]) -> i64 {
+fn first_value(batches: &[RecordBatch]) -> i64 {
     batches[0].column(0).as_primitive::<Int64Type>().value(0)
 }
 
@@ -34,24 +34,30 @@ fn is_loaded() -> bool {
 
 // One test, because there is one engine in a process.
 #[test]
-fn the_engine_answers_and_stops_at_its_limits() {
+fn engine_runs_queries_and_enforces_limits() {
     let scratch = std::env::temp_dir().join(format!("chdb-test-{}", std::process::id()));
     let pool = Pool::new(2, &scratch).unwrap();
     assert!(!is_loaded());
-    assert_eq!(first(&run(&pool, "SELECT toInt64(7)", false).unwrap()), 7);
+    assert_eq!(
+        first_value(&run(&pool, "SELECT toInt64(7)", false).unwrap()),
+        7
+    );
     assert!(is_loaded());
-    limits(&pool);
-    long_statements(&pool);
-    arrow_tables(&pool);
-    errors(&pool);
-    files_by_their_names(&pool, &scratch);
-    a_reader_that_leaves_stops_its_query(&pool);
-    assert_eq!(first(&run(&pool, "SELECT toInt64(8)", true).unwrap()), 8);
+    check_limits(&pool);
+    check_long_statements(&pool);
+    check_arrow_tables(&pool);
+    check_errors(&pool);
+    check_reading_files_by_name(&pool, &scratch);
+    check_dropped_reader_cancels_query(&pool);
+    assert_eq!(
+        first_value(&run(&pool, "SELECT toInt64(8)", true).unwrap()),
+        8
+    );
     drop(pool);
     std::fs::remove_dir_all(scratch).unwrap();
 }
 
-fn limits(pool: &Pool) {
+fn check_limits(pool: &Pool) {
     for streamed in [false, true] {
         let slow = "SELECT count() FROM numbers(1e12) WHERE NOT ignore(sipHash64(number)) \
                     SETTINGS max_execution_time = 0.2";
@@ -63,17 +69,17 @@ fn limits(pool: &Pool) {
 }
 
 /// As long as a query over thousands of files.
-fn long_statements(pool: &Pool) {
+fn check_long_statements(pool: &Pool) {
     let terms = (0..60_000).map(|number| format!("number = {number}"));
     let terms = terms.collect::<Vec<_>>().join(" OR ");
     let sql = format!("SELECT toInt64(count()) FROM numbers(100) WHERE {terms}");
     assert!(sql.len() > 1 << 20);
     for streamed in [false, true] {
-        assert_eq!(first(&run(pool, &sql, streamed).unwrap()), 100);
+        assert_eq!(first_value(&run(pool, &sql, streamed).unwrap()), 100);
     }
 }
 
-fn arrow_tables(pool: &Pool) {
+fn check_arrow_tables(pool: &Pool) {
     let schema = Arc::new(Schema::new(vec![
         Field::new("t", DataType::Int64, false),
         Field::new("s", DataType::Utf8, true),
@@ -96,7 +102,7 @@ fn arrow_tables(pool: &Pool) {
             sql,
             tables: vec![("mine".to_string(), Box::new(reader))],
             streamed: false,
-            held: None,
+            keep_alive: None,
         })
         .unwrap()
         .map(Result::unwrap)
@@ -106,7 +112,7 @@ fn arrow_tables(pool: &Pool) {
 }
 
 /// Uses the SQL that `hyperbytedb files --format clickhouse` prints.
-fn files_by_their_names(pool: &Pool, directory: &Path) {
+fn check_reading_files_by_name(pool: &Pool, directory: &Path) {
     let root = directory.display();
     for (name, seconds) in [("a%20b", 1), ("c", 5)] {
         let write = format!(
@@ -123,21 +129,21 @@ fn files_by_their_names(pool: &Pool, directory: &Path) {
              WHERE time >= fromUnixTimestamp64Micro(1000000) AND time < fromUnixTimestamp64Micro(5000000)\n\
              SETTINGS schema_inference_mode = 'union')"
         );
-        first(&run(pool, &read, false).unwrap())
+        first_value(&run(pool, &read, false).unwrap())
     };
     assert_eq!(sum("a%20b.parquet,c.parquet"), 1);
     assert_eq!(sum("c.parquet"), 0);
 }
 
-fn errors(pool: &Pool) {
-    let text = run(pool, "SELEC 1", false).unwrap_err().to_string();
-    assert!(text.contains("Syntax error"), "{text}");
+fn check_errors(pool: &Pool) {
+    let message = run(pool, "SELEC 1", false).unwrap_err().to_string();
+    assert!(message.contains("Syntax error"), "{message}");
     let missing = "SELECT * FROM file('/nowhere/f.parquet', Parquet, 'a Int64')";
-    let text = run(pool, missing, false).unwrap_err().to_string();
-    assert!(text.contains("/nowhere/f.parquet"), "{text}");
+    let message = run(pool, missing, false).unwrap_err().to_string();
+    assert!(message.contains("/nowhere/f.parquet"), "{message}");
 }
 
-fn a_reader_that_leaves_stops_its_query(pool: &Pool) {
+fn check_dropped_reader_cancels_query(pool: &Pool) {
     // As many as there are connections: a query that kept running would hold one forever.
     for _ in 0..3 {
         let mut batches = pool
@@ -145,7 +151,7 @@ fn a_reader_that_leaves_stops_its_query(pool: &Pool) {
                 sql: "SELECT toInt64(number) FROM numbers(1e12)".to_string(),
                 tables: Vec::new(),
                 streamed: true,
-                held: None,
+                keep_alive: None,
             })
             .unwrap();
         assert!(batches.next().unwrap().unwrap().num_rows() > 0);

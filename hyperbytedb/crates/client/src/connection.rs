@@ -7,7 +7,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use certificates::{ClientFiles, Content, TlsError};
+use certificates::{ClientTlsFiles, PemContents, TlsError};
 use clap::Args;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -25,9 +25,9 @@ use url::Url;
 
 use super::server_url::parse_database_url;
 
-const ANSWER_BYTES_MAX: usize = 256 << 20;
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// The longest pause within a response.
-const SILENCE: Duration = Duration::from_secs(120);
+const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The node that a command connects to, and the credentials.
 #[derive(Debug, Clone, Args)]
@@ -91,10 +91,10 @@ pub enum ConnectionError {
     Unreachable { url: String, message: String },
     /// The request was rejected; holds the node's message.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// The data of the nodes differs.
     #[error("{0}")]
-    Different(String),
+    DataMismatch(String),
     /// The contents of some nodes are unknown.
     #[error("{0}")]
     NotCompared(String),
@@ -107,31 +107,31 @@ pub fn encode_parameter(value: &str) -> String {
 }
 
 /// An HTTP response whose body has not been read yet.
-pub struct Reply {
+pub struct HttpResponse {
     pub status: u16,
     /// The number of seconds after which to retry, if the response contains it.
     pub retry_after: Option<u64>,
     /// The number of lines in a write that were not stored, if the node has counted them.
-    pub refused: Option<u64>,
+    pub rejected_lines: Option<u64>,
     pub body: Incoming,
 }
 
 /// Sends requests to a node one after another, and reuses the connection while it is open.
-pub struct Session {
+pub struct HttpSession {
     connection: Connection,
     runtime: Runtime,
     sender: Option<SendRequest<Full<Bytes>>>,
 }
 
-impl Session {
-    fn unreachable(&self, message: impl ToString) -> ConnectionError {
-        self.connection.unreachable(message)
+impl HttpSession {
+    fn unreachable_error(&self, message: impl ToString) -> ConnectionError {
+        self.connection.unreachable_error(message)
     }
 
-    /// The error for a response with a failure status; see [`Connection::refusal`].
+    /// The error for a response with a failure status; see [`Connection::rejection_error`].
     #[must_use]
-    pub fn refusal(&self, status: u16, message: &str) -> ConnectionError {
-        self.connection.refusal(status, message)
+    pub fn rejection_error(&self, status: u16, message: &str) -> ConnectionError {
+        self.connection.rejection_error(status, message)
     }
 
     /// Sends a request and waits for the head of the response.
@@ -142,18 +142,18 @@ impl Session {
         &mut self,
         method: Method,
         path: &str,
-        kind: &str,
+        content_type: &str,
         body: Bytes,
-        limit: Duration,
-    ) -> Result<Reply, ConnectionError> {
-        let headers = [(CONTENT_TYPE.to_string(), kind.to_string())];
-        let answer = self.exchange(method, path, &headers, body, limit)?;
-        let number = |name: &str| answer.headers().get(name)?.to_str().ok()?.parse().ok();
-        Ok(Reply {
-            status: answer.status().as_u16(),
-            retry_after: number(RETRY_AFTER.as_str()),
-            refused: number("x-hyperbytedb-refused"),
-            body: answer.into_body(),
+        time_limit: Duration,
+    ) -> Result<HttpResponse, ConnectionError> {
+        let headers = [(CONTENT_TYPE.to_string(), content_type.to_string())];
+        let response = self.send_with_headers(method, path, &headers, body, time_limit)?;
+        let numeric_header = |name: &str| response.headers().get(name)?.to_str().ok()?.parse().ok();
+        Ok(HttpResponse {
+            status: response.status().as_u16(),
+            retry_after: numeric_header(RETRY_AFTER.as_str()),
+            rejected_lines: numeric_header("x-hyperbytedb-refused"),
+            body: response.into_body(),
         })
     }
 
@@ -161,68 +161,82 @@ impl Session {
     ///
     /// # Errors
     /// When the response does not arrive in time.
-    pub fn exchange(
+    pub fn send_with_headers(
         &mut self,
         method: Method,
         path: &str,
         headers: &[(String, String)],
         body: Bytes,
-        limit: Duration,
+        time_limit: Duration,
     ) -> Result<Response<Incoming>, ConnectionError> {
-        let request = self.connection.request(method, path, headers, body);
-        let request = request.map_err(|message| self.unreachable(message))?;
-        let held = self.sender.take().filter(|sender| !sender.is_closed());
+        let request = self.connection.build_request(method, path, headers, body);
+        let request = request.map_err(|message| self.unreachable_error(message))?;
+        let open_sender = self.sender.take().filter(|sender| !sender.is_closed());
         let connection = &self.connection;
-        let answering = async {
-            let mut sender = match held {
+        let round_trip = async {
+            let mut sender = match open_sender {
                 Some(sender) => sender,
                 None => connection.open().await?,
             };
             let ready = sender.ready().await;
             ready.map_err(|error| error.to_string())?;
-            let answer = sender.send_request(request).await;
-            Ok::<_, String>((answer.map_err(|error| error.to_string())?, sender))
+            let response = sender.send_request(request).await;
+            Ok::<_, String>((response.map_err(|error| error.to_string())?, sender))
         };
-        let answer = self
+        let response = self
             .runtime
-            .block_on(async { timeout(limit, answering).await });
-        let (answer, sender) = answer
-            .map_err(|_| self.unreachable(format!("no response within {} s", limit.as_secs())))?
-            .map_err(|message| self.unreachable(message))?;
+            .block_on(async { timeout(time_limit, round_trip).await });
+        let (response, sender) = response
+            .map_err(|_| {
+                self.unreachable_error(format!("no response within {} s", time_limit.as_secs()))
+            })?
+            .map_err(|message| self.unreachable_error(message))?;
         self.sender = Some(sender);
-        Ok(answer)
+        Ok(response)
     }
 
     /// Executes the statements in a form and returns the response, which may contain errors. Waits for its head for up
-    /// to `limit`.
+    /// to `time_limit`.
     ///
     /// # Errors
     /// When the node does not respond in time, or rejects the request.
-    pub fn query(&mut self, form: String, limit: Duration) -> Result<Vec<u8>, ConnectionError> {
-        let kind = "application/x-www-form-urlencoded";
-        let reply = self.send(Method::POST, "/query", kind, form.into(), limit)?;
-        let body = self.accepted(reply)?;
-        self.read_whole(body)
+    pub fn query(
+        &mut self,
+        form: String,
+        time_limit: Duration,
+    ) -> Result<Vec<u8>, ConnectionError> {
+        let content_type = "application/x-www-form-urlencoded";
+        let response = self.send(
+            Method::POST,
+            "/query",
+            content_type,
+            form.into(),
+            time_limit,
+        )?;
+        let body = self.check_status(response)?;
+        self.read_to_end(body)
     }
 
-    /// Passes the bytes of a response to `take` as they arrive.
+    /// Passes the bytes of a response to `on_chunk` as they arrive.
     ///
     /// # Errors
-    /// When the response is incomplete, and the errors of `take`.
-    pub fn read(
+    /// When the response is incomplete, and the errors of `on_chunk`.
+    pub fn read_body(
         &mut self,
         mut body: Incoming,
-        take: &mut dyn FnMut(&[u8]) -> std::io::Result<()>,
+        on_chunk: &mut dyn FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), ConnectionError> {
         loop {
-            let next = async { timeout(SILENCE, body.frame()).await };
+            let next = async { timeout(READ_TIMEOUT, body.frame()).await };
             let frame = match self.runtime.block_on(next) {
                 Ok(None) => return Ok(()),
-                Ok(Some(frame)) => frame.map_err(|error| self.unreachable(error))?,
-                Err(_) => return Err(self.unreachable("timed out while reading the response")),
+                Ok(Some(frame)) => frame.map_err(|error| self.unreachable_error(error))?,
+                Err(_) => {
+                    return Err(self.unreachable_error("timed out while reading the response"));
+                }
             };
             if let Some(bytes) = frame.data_ref() {
-                take(bytes).map_err(|error| ConnectionError::Refused(error.to_string()))?;
+                on_chunk(bytes).map_err(|error| ConnectionError::Rejected(error.to_string()))?;
             }
         }
     }
@@ -231,31 +245,31 @@ impl Session {
     ///
     /// # Errors
     /// When the response is incomplete or too long.
-    pub fn read_whole(&mut self, body: Incoming) -> Result<Vec<u8>, ConnectionError> {
-        let mut whole = Vec::new();
-        self.read(body, &mut |bytes| {
-            whole.extend_from_slice(bytes);
-            match whole.len() <= ANSWER_BYTES_MAX {
+    pub fn read_to_end(&mut self, body: Incoming) -> Result<Vec<u8>, ConnectionError> {
+        let mut buffer = Vec::new();
+        self.read_body(body, &mut |bytes| {
+            buffer.extend_from_slice(bytes);
+            match buffer.len() <= MAX_RESPONSE_BYTES {
                 true => Ok(()),
                 false => Err(std::io::Error::other("the response is too large")),
             }
         })?;
-        Ok(whole)
+        Ok(buffer)
     }
 
     /// Returns the body of a successful response.
     ///
     /// # Errors
     /// When the response reports an error, with the node's message.
-    pub fn accepted(&mut self, reply: Reply) -> Result<Incoming, ConnectionError> {
-        if (200..300).contains(&reply.status) {
-            return Ok(reply.body);
+    pub fn check_status(&mut self, response: HttpResponse) -> Result<Incoming, ConnectionError> {
+        if (200..300).contains(&response.status) {
+            return Ok(response.body);
         }
-        let answer = self.read_whole(reply.body)?;
-        let value: Option<Value> = serde_json::from_slice(&answer).ok();
-        let told = value.and_then(|value| value["error"].as_str().map(str::to_string));
-        let text = || String::from_utf8_lossy(&answer).trim().to_string();
-        Err(self.refusal(reply.status, &told.unwrap_or_else(text)))
+        let body = self.read_to_end(response.body)?;
+        let value: Option<Value> = serde_json::from_slice(&body).ok();
+        let message = value.and_then(|value| value["error"].as_str().map(str::to_string));
+        let text = || String::from_utf8_lossy(&body).trim().to_string();
+        Err(self.rejection_error(response.status, &message.unwrap_or_else(text)))
     }
 }
 
@@ -264,9 +278,9 @@ impl Connection {
     ///
     /// # Errors
     /// When the URL is invalid.
-    pub fn to(url: &str, certificate: Option<String>) -> Result<Self, ConnectionError> {
+    pub fn from_url(url: &str, certificate: Option<String>) -> Result<Self, ConnectionError> {
         let url = parse_database_url(url).map_err(|error| {
-            ConnectionError::Refused(format!("{} is not a URL: {error}", redact_url(url)))
+            ConnectionError::Rejected(format!("{} is not a URL: {error}", redact_url(url)))
         })?;
         Ok(Self {
             url,
@@ -292,14 +306,14 @@ impl Connection {
 
     /// The same connection to another URL.
     #[must_use]
-    pub fn at(mut self, url: Url) -> Self {
+    pub fn with_url(mut self, url: Url) -> Self {
         self.url = url;
         self
     }
 
     /// The same connection with other credentials, if there are any.
     #[must_use]
-    pub fn as_user(mut self, user: Option<String>, password: Option<String>) -> Self {
+    pub fn with_credentials(mut self, user: Option<String>, password: Option<String>) -> Self {
         self.user = user.or(self.user);
         self.password = password.or(self.password);
         self
@@ -307,10 +321,10 @@ impl Connection {
 
     /// The URL without credentials.
     #[must_use]
-    pub fn name(&self) -> String {
+    pub fn redacted_url(&self) -> String {
         let mut url = self.url.clone();
         // Removing them fails for a URL without a host.
-        let _unchanged = url.set_username("").and_then(|()| url.set_password(None));
+        let _ignored = url.set_username("").and_then(|()| url.set_password(None));
         redact_url(url.as_str())
     }
 
@@ -325,50 +339,50 @@ impl Connection {
     ///
     /// # Errors
     /// When this process lacks resources for it, or the password file cannot be read.
-    pub fn session(&self) -> Result<Session, ConnectionError> {
+    pub fn session(&self) -> Result<HttpSession, ConnectionError> {
         let mut connection = self.clone();
         if let Some(path) = connection.password_file.take() {
             let text = std::fs::read_to_string(&path);
             let text = text.map_err(|error| {
-                ConnectionError::Refused(format!("{}: {error}", path.display()))
+                ConnectionError::Rejected(format!("{}: {error}", path.display()))
             })?;
             connection.password = Some(text.trim_end_matches(['\r', '\n']).to_string());
         }
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
-            .map_err(|error| self.unreachable(error))?;
-        Ok(Session {
+            .map_err(|error| self.unreachable_error(error))?;
+        Ok(HttpSession {
             connection,
             runtime,
             sender: None,
         })
     }
 
-    /// Sends a request, with a JSON body if there is one, and returns the JSON response. Waits for up to `limit`.
+    /// Sends a request, with a JSON body if there is one, and returns the JSON response. Waits for up to `time_limit`.
     ///
     /// # Errors
     /// When the node does not respond in time, or rejects the request.
-    pub fn ask(
+    pub fn request_json(
         &self,
         method: Method,
         path: &str,
         body: Option<&Value>,
-        limit: Duration,
+        time_limit: Duration,
     ) -> Result<Value, ConnectionError> {
         let mut session = self.session()?;
         let body = body.map(Value::to_string).unwrap_or_default();
-        let reply = session.send(method, path, "application/json", body.into(), limit)?;
-        let body = session.accepted(reply)?;
-        let answer = session.read_whole(body)?;
-        Ok(serde_json::from_slice(&answer).unwrap_or(Value::Null))
+        let response = session.send(method, path, "application/json", body.into(), time_limit)?;
+        let body = session.check_status(response)?;
+        let response_body = session.read_to_end(body)?;
+        Ok(serde_json::from_slice(&response_body).unwrap_or(Value::Null))
     }
 
     /// The error of a server that does not answer.
     #[must_use]
-    pub fn unreachable(&self, message: impl ToString) -> ConnectionError {
+    pub fn unreachable_error(&self, message: impl ToString) -> ConnectionError {
         ConnectionError::Unreachable {
-            url: self.name(),
+            url: self.redacted_url(),
             message: message.to_string(),
         }
     }
@@ -376,9 +390,9 @@ impl Connection {
     /// The error for a response with a failure status. If access was denied, it names the server and the options that
     /// supply its credentials, because a command may talk to two servers.
     #[must_use]
-    pub fn refusal(&self, status: u16, message: &str) -> ConnectionError {
+    pub fn rejection_error(&self, status: u16, message: &str) -> ConnectionError {
         if !is_access_denied(status) {
-            return ConnectionError::Refused(format!("{status}: {message}"));
+            return ConnectionError::Rejected(format!("{status}: {message}"));
         }
         let (server, prefix, variable) = match self.server {
             ServerKind::Node => ("the node", "--", "HYPERBYTEDB_PASSWORD"),
@@ -388,10 +402,10 @@ impl Connection {
             401 => "a user",
             _ => "a user who has that privilege",
         };
-        ConnectionError::Refused(format!(
+        ConnectionError::Rejected(format!(
             "{server} at {} rejected the request ({status}: {message}); specify {user} with {prefix}user, and pass the \
              password in {variable} or with {prefix}password-file",
-            self.name()
+            self.redacted_url()
         ))
     }
 
@@ -403,20 +417,20 @@ impl Connection {
             (Some(user), _) => Some((user.clone(), password.unwrap_or_default())),
             (None, "") => None,
             (None, user) => {
-                let given = password.or_else(|| self.url.password().map(decoded));
-                Some((decoded(user), given.unwrap_or_default()))
+                let password = password.or_else(|| self.url.password().map(decoded));
+                Some((decoded(user), password.unwrap_or_default()))
             }
         }
     }
 
-    fn request(
+    fn build_request(
         &self,
         method: Method,
         path: &str,
         headers: &[(String, String)],
         body: Bytes,
     ) -> Result<Request<Full<Bytes>>, String> {
-        let (host, port) = http_client::address_of(&self.url)?;
+        let (host, port) = http_client::host_and_port(&self.url)?;
         // Behind a proxy, the node's routes may start with a prefix.
         let path = format!("{}{path}", self.url.path().trim_end_matches('/'));
         let mut request = Request::builder()
@@ -440,26 +454,26 @@ impl Connection {
     async fn open(&self) -> Result<SendRequest<Full<Bytes>>, String> {
         let Some(path) = &self.unix_socket else {
             let tls = match self.url.scheme() {
-                "https" => Some(self.tls().map_err(|error| error.to_string())?),
+                "https" => Some(self.tls_config().map_err(|error| error.to_string())?),
                 _ => None,
             };
             return http_client::connect(&self.url, tls).await;
         };
-        let opening = async {
+        let connect = async {
             let stream = UnixStream::connect(path).await;
             let stream = stream.map_err(|error| format!("{}: {error}", path.display()))?;
             http_client::handshake(stream).await
         };
-        timeout(http_client::CONNECT_TIMEOUT, opening)
+        timeout(http_client::CONNECT_TIMEOUT, connect)
             .await
             .map_err(|_| "connection timed out")?
     }
 
-    fn tls(&self) -> Result<Arc<ClientConfig>, TlsError> {
-        let files = ClientFiles {
+    fn tls_config(&self) -> Result<Arc<ClientConfig>, TlsError> {
+        let files = ClientTlsFiles {
             authorities: self.ca.clone(),
         };
-        let content = Content::read(&files.paths())?;
+        let content = PemContents::read(&files.paths())?;
         files.config(&content, None).map(Arc::new)
     }
 }
@@ -469,15 +483,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_url_may_have_credentials_and_a_path_and_errors_show_neither_password() {
-        let connection = Connection::to("http://a%40b:p%3Aw@proxy:80/influx/", None).unwrap();
-        let request = connection.request(Method::GET, "/ping", &[], Bytes::new());
+    fn url_credentials_and_path_are_used_and_redacted_in_errors() {
+        let connection = Connection::from_url("http://a%40b:p%3Aw@proxy:80/influx/", None).unwrap();
+        let request = connection.build_request(Method::GET, "/ping", &[], Bytes::new());
         let request = request.unwrap();
         assert_eq!(request.uri(), "/influx/ping");
         let credentials = BASE64_STANDARD.encode("a@b:p:w");
-        let sent = request.headers()[AUTHORIZATION].to_str().unwrap();
-        assert_eq!(sent, format!("Basic {credentials}"));
-        let told = connection.unreachable("gone").to_string();
-        assert_eq!(told, "http://proxy/influx/ does not answer: gone");
+        let authorization = request.headers()[AUTHORIZATION].to_str().unwrap();
+        assert_eq!(authorization, format!("Basic {credentials}"));
+        let message = connection.unreachable_error("gone").to_string();
+        assert_eq!(message, "http://proxy/influx/ does not answer: gone");
     }
 }

@@ -41,9 +41,9 @@ impl InfluxLogin {
     /// # Errors
     /// When the URL is invalid.
     pub fn connection(&self, url: &str) -> Result<Connection, ConnectionError> {
-        let connection = Connection::to(url, None)?;
+        let connection = Connection::from_url(url, None)?;
         Ok(connection
-            .as_user(self.from_user.clone(), self.from_password.clone())
+            .with_credentials(self.from_user.clone(), self.from_password.clone())
             .for_influxdb(self.from_password_file.clone(), self.from_ca.clone()))
     }
 }
@@ -57,16 +57,19 @@ mod tests {
         let url = "http://admin:secret@old:8086";
         let influxdb = InfluxLogin::default().connection(url).unwrap();
         assert_eq!(
-            influxdb.refusal(401, "authorization failed").to_string(),
+            influxdb
+                .rejection_error(401, "authorization failed")
+                .to_string(),
             "InfluxDB at http://old:8086/ rejected the request (401: authorization failed); specify a user with \
              --from-user, and pass the password in INFLUX_PASSWORD or with --from-password-file"
         );
-        let node = Connection::to("http://new:8086", None).unwrap();
+        let node = Connection::from_url("http://new:8086", None).unwrap();
         assert_eq!(
-            node.refusal(403, "requires admin privilege").to_string(),
+            node.rejection_error(403, "requires admin privilege")
+                .to_string(),
             "the node at http://new:8086/ rejected the request (403: requires admin privilege); specify a user who has \
              that privilege with --user, and pass the password in HYPERBYTEDB_PASSWORD or with --password-file"
         );
-        assert_eq!(node.refusal(400, "bad").to_string(), "400: bad");
+        assert_eq!(node.rejection_error(400, "bad").to_string(), "400: bad");
     }
 }

@@ -5,75 +5,82 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::output::{bytes, warn};
+use super::output::{format_bytes, warn};
 
-const BAR: &str = "{bar:30} {bytes} of {total_bytes}, {binary_bytes_per_sec}{msg}, {eta} left";
-const OPEN_END: &str = "{spinner} {bytes}, {binary_bytes_per_sec}{msg}";
+const BAR_TEMPLATE: &str =
+    "{bar:30} {bytes} of {total_bytes}, {binary_bytes_per_sec}{msg}, {eta} left";
+const SPINNER_TEMPLATE: &str = "{spinner} {bytes}, {binary_bytes_per_sec}{msg}";
 /// The interval between two lines if there is no terminal.
-const EACH: Duration = Duration::from_secs(10);
+const PRINT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A progress display, which is cleared from the terminal on drop.
-pub struct Progress {
+pub struct ProgressDisplay {
     bar: ProgressBar,
-    began: Instant,
+    started_at: Instant,
     values: u64,
     /// When the last line was printed; `None` on a terminal.
-    told: Option<Instant>,
+    last_printed: Option<Instant>,
 }
 
-impl Progress {
+impl ProgressDisplay {
     /// `total` is the number of bytes, if known.
     #[must_use]
     pub fn new(total: Option<u64>) -> Self {
         let (bar, style) = match total {
-            Some(total) => (ProgressBar::new(total), BAR),
-            None => (ProgressBar::new_spinner(), OPEN_END),
+            Some(total) => (ProgressBar::new(total), BAR_TEMPLATE),
+            None => (ProgressBar::new_spinner(), SPINNER_TEMPLATE),
         };
         let style = ProgressStyle::with_template(style);
         let bar = bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
-        let is_seen = std::io::stderr().is_terminal();
+        let is_terminal = std::io::stderr().is_terminal();
         Self {
             bar,
-            began: Instant::now(),
+            started_at: Instant::now(),
             values: 0,
-            told: (!is_seen).then(Instant::now),
+            last_printed: (!is_terminal).then(Instant::now),
         }
     }
 
     /// Adds processed bytes.
-    pub fn add(&mut self, done: u64) {
-        self.bar.inc(done);
-        if self.told.is_some_and(|told| told.elapsed() >= EACH) {
-            self.told = Some(Instant::now());
-            let of = self
+    pub fn add(&mut self, byte_count: u64) {
+        self.bar.inc(byte_count);
+        if self
+            .last_printed
+            .is_some_and(|last_printed| last_printed.elapsed() >= PRINT_INTERVAL)
+        {
+            self.last_printed = Some(Instant::now());
+            let total_suffix = self
                 .bar
                 .length()
-                .map(|total| format!(" of {}", bytes(total)));
-            let (done, of) = (bytes(self.bar.position()), of.unwrap_or_default());
-            warn(&format!("{done}{of}{}", self.values_told()));
+                .map(|total| format!(" of {}", format_bytes(total)));
+            let (done, total_suffix) = (
+                format_bytes(self.bar.position()),
+                total_suffix.unwrap_or_default(),
+            );
+            warn(&format!("{done}{total_suffix}{}", self.format_value_rate()));
         }
     }
 
     /// Adds processed values, for commands that count them.
     pub fn add_values(&mut self, values: u64) {
         self.values += values;
-        if self.told.is_none() {
-            self.bar.set_message(self.values_told());
+        if self.last_printed.is_none() {
+            self.bar.set_message(self.format_value_rate());
         }
         self.add(0);
     }
 
-    fn values_told(&self) -> String {
+    fn format_value_rate(&self) -> String {
         if self.values == 0 {
             return String::new();
         }
         let millions = self.values as f64 / 1e6;
-        let rate = millions / self.began.elapsed().as_secs_f64();
+        let rate = millions / self.started_at.elapsed().as_secs_f64();
         format!(", {millions:.1} million values, {rate:.1} million/s")
     }
 }
 
-impl Drop for Progress {
+impl Drop for ProgressDisplay {
     fn drop(&mut self) {
         self.bar.finish_and_clear();
     }

@@ -7,62 +7,68 @@ use bytes::Bytes;
 use hyper::Method;
 use serde_json::Value;
 
-use super::connection::{ConnectionError, Session, is_access_denied};
+use super::connection::{ConnectionError, HttpSession, is_access_denied};
 
 /// How long the node may take for one write.
-const LIMIT: Duration = Duration::from_secs(120);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The number of attempts for a request that gets no response, or is told to retry.
-const TRIES: u32 = 60;
+const MAX_ATTEMPTS: u32 = 60;
 
 /// The response to a write.
-pub struct Answer {
+pub struct WriteResponse {
     pub status: u16,
-    pub told: String,
+    pub message: String,
     /// The number of lines that were not stored, if the node has counted them.
-    pub refused: Option<u64>,
+    pub rejected_lines: Option<u64>,
 }
 
-/// Repeats a write until there is a definitive response. Repeating points is harmless. `tell` gets the node's
+/// Repeats a write until there is a definitive response. Repeating points is harmless. `on_backoff` gets the node's
 /// reason for a delay.
 ///
 /// # Errors
 /// When the node does not answer for a minute, or denies access.
-pub fn deliver(
-    session: &mut Session,
+pub fn write_with_retry(
+    session: &mut HttpSession,
     path: &str,
-    kind: &str,
+    content_type: &str,
     body: &Bytes,
-    tell: &dyn Fn(&str),
-) -> Result<Answer, ConnectionError> {
-    let mut tries = 0;
+    on_backoff: &dyn Fn(&str),
+) -> Result<WriteResponse, ConnectionError> {
+    let mut attempts = 0;
     loop {
-        tries += 1;
-        let reply = session.send(Method::POST, path, kind, body.clone(), LIMIT);
-        match reply {
-            Ok(reply) if reply.status == 503 && tries < TRIES => {
-                let wait = Duration::from_secs(reply.retry_after.unwrap_or(1).clamp(1, 60));
-                let told = session.read_whole(reply.body)?;
-                tell(&String::from_utf8_lossy(&told));
-                sleep(wait);
+        attempts += 1;
+        let response = session.send(
+            Method::POST,
+            path,
+            content_type,
+            body.clone(),
+            WRITE_TIMEOUT,
+        );
+        match response {
+            Ok(response) if response.status == 503 && attempts < MAX_ATTEMPTS => {
+                let delay = Duration::from_secs(response.retry_after.unwrap_or(1).clamp(1, 60));
+                let response_body = session.read_to_end(response.body)?;
+                on_backoff(&String::from_utf8_lossy(&response_body));
+                sleep(delay);
             }
-            Ok(reply) => {
-                let (status, refused) = (reply.status, reply.refused);
-                let told = session.read_whole(reply.body)?;
-                let document: Value = serde_json::from_slice(&told).unwrap_or_default();
-                let told = match document["error"].as_str() {
+            Ok(response) => {
+                let (status, rejected_lines) = (response.status, response.rejected_lines);
+                let response_body = session.read_to_end(response.body)?;
+                let document: Value = serde_json::from_slice(&response_body).unwrap_or_default();
+                let message = match document["error"].as_str() {
                     Some(error) => error.to_string(),
-                    None => String::from_utf8_lossy(&told).trim().to_string(),
+                    None => String::from_utf8_lossy(&response_body).trim().to_string(),
                 };
                 if is_access_denied(status) {
-                    return Err(session.refusal(status, &told));
+                    return Err(session.rejection_error(status, &message));
                 }
-                return Ok(Answer {
+                return Ok(WriteResponse {
                     status,
-                    told,
-                    refused,
+                    message,
+                    rejected_lines,
                 });
             }
-            Err(_) if tries < TRIES => sleep(Duration::from_secs(1)),
+            Err(_) if attempts < MAX_ATTEMPTS => sleep(Duration::from_secs(1)),
             Err(error) => return Err(error),
         }
     }

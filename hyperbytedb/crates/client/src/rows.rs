@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::connection::{ConnectionError, Session, encode_parameter};
+use super::connection::{ConnectionError, HttpSession, encode_parameter};
 
-const LIMIT: Duration = Duration::from_secs(120);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A row with its values by column.
 #[derive(Debug, Default)]
-pub struct Row {
+pub struct ResultRow {
     /// The name of its series.
     pub series: String,
     cells: HashMap<String, Value>,
 }
 
-impl Row {
+impl ResultRow {
     /// A text; empty if the column is missing, as some are in older versions.
     pub fn text(&self, column: &str) -> &str {
         let cell = self.cells.get(column);
@@ -45,25 +45,28 @@ impl Row {
 ///
 /// # Errors
 /// When the server is unreachable or rejects the statement. The error includes the statement.
-pub fn rows(session: &mut Session, statement: &str) -> Result<Vec<Row>, ConnectionError> {
-    let answer = session.query(format!("q={}", encode_parameter(statement)), LIMIT)?;
-    let answer: Value = serde_json::from_slice(&answer).unwrap_or_default();
-    let results = answer["results"].as_array().into_iter().flatten();
+pub fn query_rows(
+    session: &mut HttpSession,
+    statement: &str,
+) -> Result<Vec<ResultRow>, ConnectionError> {
+    let response = session.query(format!("q={}", encode_parameter(statement)), QUERY_TIMEOUT)?;
+    let response: Value = serde_json::from_slice(&response).unwrap_or_default();
+    let results = response["results"].as_array().into_iter().flatten();
     let mut rows = Vec::new();
-    for result in results.chain([&answer]) {
+    for result in results.chain([&response]) {
         if let Some(error) = result["error"].as_str() {
             let message = format!("{statement}: {error}");
-            return Err(ConnectionError::Refused(message));
+            return Err(ConnectionError::Rejected(message));
         }
         for series in result["series"].as_array().into_iter().flatten() {
-            rows.extend(rows_of(series));
+            rows.extend(series_rows(series));
         }
     }
     Ok(rows)
 }
 
 /// The rows of one series in a response.
-pub fn rows_of(series: &Value) -> impl Iterator<Item = Row> {
+pub fn series_rows(series: &Value) -> impl Iterator<Item = ResultRow> {
     let name = series["name"].as_str().unwrap_or_default();
     let columns = series["columns"].as_array().into_iter().flatten();
     let columns: Vec<&str> = columns.filter_map(Value::as_str).collect();
@@ -71,7 +74,7 @@ pub fn rows_of(series: &Value) -> impl Iterator<Item = Row> {
     rows.map(move |row| {
         let cells = row.as_array().into_iter().flatten().cloned();
         let columns = columns.iter().map(ToString::to_string);
-        Row {
+        ResultRow {
             series: name.to_string(),
             cells: columns.zip(cells).collect(),
         }

@@ -14,26 +14,28 @@ use std::time::Duration;
 use bytes::Bytes;
 use chrono::DateTime;
 use clap::{Args, Subcommand};
-use client::connection::{Connection, Session, encode_parameter};
-use client::output::{Failed, bytes, count, ended, print, print_json, time};
-use client::progress::Progress;
+use client::connection::{Connection, HttpSession, encode_parameter};
+use client::output::{
+    CommandError, format_bytes, format_count, format_time, print, print_json, report_outcome,
+};
+use client::progress::ProgressDisplay;
 use crossbeam_channel::Sender;
 use hyper::Method;
 use s3::BucketError;
 use serde::Deserialize;
 use storage::FileEntry;
-use storage::backup::{Manifest, Summed, verify_copy};
+use storage::backup::{ChecksumWriter, Manifest, verify_copy};
 
 use super::rate_limit::RateLimit;
-use super::store::Store;
-use crate::synced_file::CopiedFile;
+use super::store::FileStore;
+use crate::synced_file::SyncingFile;
 
 /// The node may first have to flush all of its memory to files.
-const LIMIT: Duration = Duration::from_secs(600);
+const START_TIMEOUT: Duration = Duration::from_secs(600);
 /// The time until the first byte of a file arrives.
-const FILE_LIMIT: Duration = Duration::from_secs(60);
+const FILE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of concurrent copies. One file can arrive while the disk or bucket stores another.
-const COPIES: usize = 4;
+const CONCURRENT_COPIES: usize = 4;
 /// The nice value of this process while it copies, so that a node on the same machine takes precedence.
 const NICENESS: i32 = 10;
 
@@ -45,7 +47,7 @@ const NICENESS: i32 = 10;
 #[command(args_conflicts_with_subcommands = true)]
 pub struct BackupCommand {
     #[command(subcommand)]
-    what: Option<What>,
+    what: Option<BackupSubcommand>,
     /// Where to store the backup: a directory or `s3://BUCKET/PREFIX`
     #[arg(long, required = true)]
     to: Option<String>,
@@ -66,7 +68,7 @@ pub struct BackupCommand {
 }
 
 #[derive(Debug, Clone, Subcommand)]
-enum What {
+enum BackupSubcommand {
     /// Check all files against their checksums
     Verify { place: String },
     /// List backups with their names, nodes, times, sizes and databases
@@ -75,159 +77,174 @@ enum What {
 
 /// The response to the request that starts a backup.
 #[derive(Deserialize)]
-struct Begun {
+struct StartedBackup {
     id: String,
     manifest: Manifest,
 }
 
-pub const FILES: &str = "files";
-const MANIFESTS: &str = "manifests";
+pub const FILES_DIR: &str = "files";
+const MANIFESTS_DIR: &str = "manifests";
 
 #[must_use]
 pub fn run(command: &BackupCommand, config: Option<&Path>) -> ExitCode {
-    ended(match (&command.what, &command.to) {
-        (Some(What::Verify { place }), _) => {
-            Store::open(place, config).and_then(|store| verify(place, &store))
+    report_outcome(match (&command.what, &command.to) {
+        (Some(BackupSubcommand::Verify { place: location }), _) => {
+            FileStore::open(location, config).and_then(|store| verify(location, &store))
         }
-        (Some(What::List { place }), _) => {
-            Store::open(place, config).and_then(|store| list(&store))
+        (Some(BackupSubcommand::List { place: location }), _) => {
+            FileStore::open(location, config).and_then(|store| print_backups(&store))
         }
-        (None, Some(place)) => Store::open(place, config).and_then(|store| take(command, &store)),
+        (None, Some(location)) => {
+            FileStore::open(location, config).and_then(|store| create_backup(command, &store))
+        }
         (None, None) => Err("--to is required".into()),
     })
 }
 
-fn take(command: &BackupCommand, store: &Store) -> Result<(), Failed> {
+fn create_backup(command: &BackupCommand, store: &FileStore) -> Result<(), CommandError> {
     let mut session = command.connection.session()?;
     let database = command.database.as_deref().map(encode_parameter);
     let path = match database {
         None => "/api/v1/backup".to_string(),
         Some(name) => format!("/api/v1/backup?database={name}"),
     };
-    let reply = session.send(Method::POST, &path, "", Bytes::new(), LIMIT)?;
-    let body = session.accepted(reply)?;
-    let begun: Begun = serde_json::from_slice(&session.read_whole(body)?)?;
-    begun.manifest.check()?;
+    let response = session.send(Method::POST, &path, "", Bytes::new(), START_TIMEOUT)?;
+    let body = session.check_status(response)?;
+    let backup: StartedBackup = serde_json::from_slice(&session.read_to_end(body)?)?;
+    backup.manifest.validate()?;
     // If this fails, copying gets its normal share of the processors, which is harmless.
-    let _as_before = rustix::process::nice(NICENESS);
-    let written = copy(command, &begun, store)
-        .and_then(|copied| Ok((copied, write_manifest(store, &begun.manifest)?)));
-    let path = format!("/api/v1/backup?id={}&copied={}", begun.id, written.is_ok());
+    let _ignored = rustix::process::nice(NICENESS);
+    let result = copy_missing_files(command, &backup, store)
+        .and_then(|copied| Ok((copied, write_manifest(store, &backup.manifest)?)));
+    let path = format!("/api/v1/backup?id={}&copied={}", backup.id, result.is_ok());
     // If this fails, the node ends the backup by itself after a while.
-    let _ended = session.send(Method::DELETE, &path, "", Bytes::new(), FILE_LIMIT);
-    let ((copied, bytes_copied), name) = written?;
+    let _ignored = session.send(Method::DELETE, &path, "", Bytes::new(), FILE_TIMEOUT);
+    let ((files_copied, bytes_copied), name) = result?;
     if let Some(keep) = command.keep {
-        forget(store, &begun.manifest, keep.max(1))?;
+        prune_backups(store, &backup.manifest, keep.max(1))?;
     }
-    let all: u64 = begun.manifest.files().map(|file| file.bytes).sum();
+    let total_bytes: u64 = backup.manifest.files().map(|file| file.bytes).sum();
     match command.json {
         true => print_json(&serde_json::json!({
-            "manifest": name, "files": begun.manifest.files().count(), "bytes": all,
-            "files_copied": copied, "bytes_copied": bytes_copied,
+            "manifest": name, "files": backup.manifest.files().count(), "bytes": total_bytes,
+            "files_copied": files_copied, "bytes_copied": bytes_copied,
         })),
         false => print(&format!(
             "{name}: {} in {}; copied {}\n",
-            bytes(all),
-            count(begun.manifest.files().count() as u64, "file"),
-            bytes(bytes_copied),
+            format_bytes(total_bytes),
+            format_count(backup.manifest.files().count() as u64, "file"),
+            format_bytes(bytes_copied),
         )),
     }
     Ok(())
 }
 
 /// The directory for the files of a manifest. Each node has its own, because it numbers its files independently.
-pub fn files_of(manifest: &Manifest) -> String {
+pub fn files_dir(manifest: &Manifest) -> String {
     match manifest.db_id {
-        0 => FILES.to_string(),
-        node => format!("{FILES}/{node:016x}"),
+        0 => FILES_DIR.to_string(),
+        node => format!("{FILES_DIR}/{node:016x}"),
     }
 }
 
 /// The key of a file in a manifest.
-pub fn key_of(manifest: &Manifest, file: &FileEntry) -> String {
-    format!("{}/{}", files_of(manifest), file.path)
+pub fn file_key(manifest: &Manifest, file: &FileEntry) -> String {
+    format!("{}/{}", files_dir(manifest), file.path)
 }
 
 /// Copies the missing files, several at a time. Returns their number and total size.
-fn copy(command: &BackupCommand, begun: &Begun, store: &Store) -> Result<(u64, u64), Failed> {
-    let there = store.list(&files_of(&begun.manifest))?;
-    let key_of = |file: &FileEntry| key_of(&begun.manifest, file);
-    let files = begun.manifest.files();
+fn copy_missing_files(
+    command: &BackupCommand,
+    backup: &StartedBackup,
+    store: &FileStore,
+) -> Result<(u64, u64), CommandError> {
+    let existing = store.list(&files_dir(&backup.manifest))?;
+    let key_for = |file: &FileEntry| file_key(&backup.manifest, file);
+    let files = backup.manifest.files();
     let missing: Vec<_> = files
-        .filter(|file| there.get(&key_of(file)) != Some(&file.bytes))
+        .filter(|file| existing.get(&key_for(file)) != Some(&file.bytes))
         .collect();
     let bytes_missing = missing.iter().map(|file| file.bytes).sum();
-    let (wanted, files) = crossbeam_channel::unbounded();
+    let (file_sender, file_receiver) = crossbeam_channel::unbounded();
     for file in &missing {
-        wanted.send(*file).map_err(|error| error.to_string())?;
+        file_sender.send(*file).map_err(|error| error.to_string())?;
     }
-    drop(wanted);
-    let pace = RateLimit::new(command.max_mb_per_sec);
-    let (copied, done) = crossbeam_channel::unbounded();
-    let work = |copied: Sender<u64>| -> Result<(), Failed> {
+    drop(file_sender);
+    let rate_limit = RateLimit::new(command.max_mb_per_sec);
+    let (size_sender, size_receiver) = crossbeam_channel::unbounded();
+    let run_worker = |size_sender: Sender<u64>| -> Result<(), CommandError> {
         let mut session = command.connection.session()?;
-        for file in &files {
-            let make = &mut |path: &Path| receive(&mut session, &begun.id, file, path, &pace);
-            if let Err(error) = store.put(&key_of(file), make) {
+        for file in &file_receiver {
+            let download =
+                &mut |path: &Path| download_file(&mut session, &backup.id, file, path, &rate_limit);
+            if let Err(error) = store.put(&key_for(file), download) {
                 // The other workers finish their current file and then stop.
-                while files.try_recv().is_ok() {}
+                while file_receiver.try_recv().is_ok() {}
                 return Err(error);
             }
-            copied.send(file.bytes)?;
+            size_sender.send(file.bytes)?;
         }
         Ok(())
     };
     std::thread::scope(|scope| {
-        let workers = (0..COPIES.min(missing.len())).map(|_| {
-            let copied = copied.clone();
-            let work = &work;
-            scope.spawn(move || work(copied))
+        let workers = (0..CONCURRENT_COPIES.min(missing.len())).map(|_| {
+            let size_sender = size_sender.clone();
+            let run_worker = &run_worker;
+            scope.spawn(move || run_worker(size_sender))
         });
         let workers: Vec<_> = workers.collect();
-        drop(copied);
-        let mut progress = Progress::new(Some(bytes_missing));
-        done.iter().for_each(|bytes| progress.add(bytes));
+        drop(size_sender);
+        let mut progress = ProgressDisplay::new(Some(bytes_missing));
+        size_receiver.iter().for_each(|bytes| progress.add(bytes));
         workers.into_iter().try_for_each(|worker| {
-            let ended = worker.join();
-            ended.unwrap_or_else(|_| Err("a copy thread panicked".into()))
+            let result = worker.join();
+            result.unwrap_or_else(|_| Err("a copy thread panicked".into()))
         })
     })?;
     Ok((missing.len() as u64, bytes_missing))
 }
 
 /// Downloads a file from a node to a path and verifies it. Always returns true.
-fn receive(
-    session: &mut Session,
+fn download_file(
+    session: &mut HttpSession,
     id: &str,
     file: &FileEntry,
-    to: &Path,
-    pace: &RateLimit,
-) -> Result<bool, Failed> {
-    let mut out = Summed::new(CopiedFile::create(to)?);
+    destination: &Path,
+    rate_limit: &RateLimit,
+) -> Result<bool, CommandError> {
+    let mut out = ChecksumWriter::new(SyncingFile::create(destination)?);
     let name = encode_parameter(&file.path);
     let path = format!("/api/v1/backup?id={id}&file={name}");
-    let reply = session.send(Method::GET, &path, "", Bytes::new(), FILE_LIMIT)?;
-    let body = session.accepted(reply)?;
-    session.read(body, &mut |bytes| {
-        pace.wait(bytes.len());
+    let response = session.send(Method::GET, &path, "", Bytes::new(), FILE_TIMEOUT)?;
+    let body = session.check_status(response)?;
+    session.read_body(body, &mut |bytes| {
+        rate_limit.wait(bytes.len());
         out.write_all(bytes)
     })?;
-    let (copy, sums) = out.finish();
+    let (copy, checksums) = out.finish();
     copy.finish()?;
-    let length = fs::metadata(to)?.len();
+    let length = fs::metadata(destination)?.len();
     if length != file.bytes {
-        let wanted = file.bytes;
-        return Err(format!("{}: received {length} bytes instead of {wanted}", file.path).into());
+        let expected = file.bytes;
+        return Err(format!(
+            "{}: received {length} bytes instead of {expected}",
+            file.path
+        )
+        .into());
     }
     // Files of older versions have no checksums.
-    if !file.crc32c.is_empty() && sums != file.crc32c {
+    if !file.crc32c.is_empty() && checksums != file.crc32c {
         return Err(format!("{}: checksum mismatch", file.path).into());
     }
     Ok(true)
 }
 
 /// Checks the copy of a file, which has the given name in a directory. Returns a description of any corruption.
-pub fn damage(directory: &Path, name: &str, file: &FileEntry) -> Result<Option<String>, Failed> {
+pub fn find_corruption(
+    directory: &Path,
+    name: &str,
+    file: &FileEntry,
+) -> Result<Option<String>, CommandError> {
     let copy = FileEntry {
         path: name.to_string(),
         ..file.clone()
@@ -235,11 +252,11 @@ pub fn damage(directory: &Path, name: &str, file: &FileEntry) -> Result<Option<S
     Ok(verify_copy(directory, &copy)?)
 }
 
-fn write_manifest(store: &Store, manifest: &Manifest) -> Result<String, Failed> {
-    let taken = DateTime::from_timestamp_nanos(manifest.taken_ns);
+fn write_manifest(store: &FileStore, manifest: &Manifest) -> Result<String, CommandError> {
+    let backup_time = DateTime::from_timestamp_nanos(manifest.taken_ns);
     let name = format!(
         "{}-{}",
-        taken.format("%Y%m%dT%H%M%S%.3fZ"),
+        backup_time.format("%Y%m%dT%H%M%S%.3fZ"),
         manifest.version
     );
     store.put(&manifest_key(&name), &mut |path| {
@@ -250,52 +267,56 @@ fn write_manifest(store: &Store, manifest: &Manifest) -> Result<String, Failed> 
 }
 
 fn manifest_key(name: &str) -> String {
-    format!("{MANIFESTS}/{name}.json")
+    format!("{MANIFESTS_DIR}/{name}.json")
 }
 
 /// The names of all backups in a location, oldest first.
-pub fn names(store: &Store) -> Result<Vec<String>, Failed> {
-    let listed: BTreeMap<String, u64> = store.list(MANIFESTS)?;
-    let names = listed.keys().filter_map(|key| {
-        let name = key.strip_prefix(MANIFESTS)?.strip_prefix('/')?;
+pub fn list_backup_names(store: &FileStore) -> Result<Vec<String>, CommandError> {
+    let listing: BTreeMap<String, u64> = store.list(MANIFESTS_DIR)?;
+    let names = listing.keys().filter_map(|key| {
+        let name = key.strip_prefix(MANIFESTS_DIR)?.strip_prefix('/')?;
         name.strip_suffix(".json").map(str::to_string)
     });
     Ok(names.collect())
 }
 
 /// Reads the manifest of a backup.
-pub fn read(store: &Store, name: &str) -> Result<Manifest, Failed> {
+pub fn read_manifest(store: &FileStore, name: &str) -> Result<Manifest, CommandError> {
     let text = store.read(&manifest_key(name))?;
     let text = text.ok_or_else(|| format!("{name}: no such backup"))?;
     let manifest: Manifest =
         serde_json::from_slice(&text).map_err(|error| format!("{name}: {error}"))?;
-    manifest.check()?;
+    manifest.validate()?;
     Ok(manifest)
 }
 
 /// Removes all but the newest backups of the same node and the same databases, and the files that only these used.
-fn forget(store: &Store, taken: &Manifest, keep: usize) -> Result<(), Failed> {
+fn prune_backups(store: &FileStore, newest: &Manifest, keep: usize) -> Result<(), CommandError> {
     // Manifests of older versions do not identify the node.
-    let is_alike =
-        |one: &Manifest| [taken.db_id, 0].contains(&one.db_id) && one.database == taken.database;
-    let (mut old, mut kept) = (Vec::new(), Vec::new());
-    for name in names(store)?.into_iter().rev() {
-        let manifest = read(store, &name)?;
-        let newer = kept.iter().filter(|(_, one)| is_alike(one)).count();
-        match is_alike(&manifest) && newer >= keep {
-            true => old.push((name, manifest)),
-            false => kept.push((name, manifest)),
+    let has_same_scope = |other: &Manifest| {
+        [newest.db_id, 0].contains(&other.db_id) && other.database == newest.database
+    };
+    let (mut expired, mut retained) = (Vec::new(), Vec::new());
+    for name in list_backup_names(store)?.into_iter().rev() {
+        let manifest = read_manifest(store, &name)?;
+        let newer_count = retained
+            .iter()
+            .filter(|(_, other)| has_same_scope(other))
+            .count();
+        match has_same_scope(&manifest) && newer_count >= keep {
+            true => expired.push((name, manifest)),
+            false => retained.push((name, manifest)),
         }
     }
     let keys = |manifest: &Manifest| -> Vec<String> {
         let files = manifest.files();
-        files.map(|file| key_of(manifest, file)).collect()
+        files.map(|file| file_key(manifest, file)).collect()
     };
-    let needed: HashSet<String> = kept.iter().flat_map(|(_, one)| keys(one)).collect();
-    for (name, manifest) in old {
+    let referenced: HashSet<String> = retained.iter().flat_map(|(_, other)| keys(other)).collect();
+    for (name, manifest) in expired {
         store.remove(&manifest_key(&name))?;
         for key in keys(&manifest) {
-            if !needed.contains(&key) {
+            if !referenced.contains(&key) {
                 store.remove(&key)?;
             }
         }
@@ -303,37 +324,37 @@ fn forget(store: &Store, taken: &Manifest, keep: usize) -> Result<(), Failed> {
     Ok(())
 }
 
-fn verify(place: &str, store: &Store) -> Result<(), Failed> {
-    let names = names(store)?;
+fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
+    let names = list_backup_names(store)?;
     if names.is_empty() {
-        return Err(format!("{place} has no backups").into());
+        return Err(format!("{location} has no backups").into());
     }
-    let (mut seen, mut damaged, mut read_bytes) = (HashSet::new(), 0_u64, 0);
+    let (mut seen, mut corrupt_count, mut read_bytes) = (HashSet::new(), 0_u64, 0);
     for name in names {
-        let manifest = read(store, &name)?;
+        let manifest = read_manifest(store, &name)?;
         for file in manifest.files() {
-            let key = key_of(&manifest, file);
+            let key = file_key(&manifest, file);
             if seen.contains(&key) {
                 continue;
             }
             read_bytes += file.bytes;
-            if let Some(damage) = damage_in(store, &key, file)? {
-                print(&format!("{}: {damage}\n", file.path));
-                damaged += 1;
+            if let Some(corruption) = find_corruption_in_store(store, &key, file)? {
+                print(&format!("{}: {corruption}\n", file.path));
+                corrupt_count += 1;
             }
             seen.insert(key);
         }
     }
-    let files = count(seen.len() as u64, "file");
-    match damaged {
+    let files = format_count(seen.len() as u64, "file");
+    match corrupt_count {
         0 => {
             print(&format!(
                 "{files}, {}: all checksums match\n",
-                bytes(read_bytes)
+                format_bytes(read_bytes)
             ));
             Ok(())
         }
-        _ => Err(format!("{damaged} of {files} are corrupt").into()),
+        _ => Err(format!("{corrupt_count} of {files} are corrupt").into()),
     }
 }
 
@@ -341,25 +362,29 @@ fn verify(place: &str, store: &Store) -> Result<(), Failed> {
 ///
 /// # Errors
 /// When the bucket is unreachable, which does not mean that the file is corrupt.
-pub fn damage_in(store: &Store, key: &str, file: &FileEntry) -> Result<Option<String>, Failed> {
-    match store.look(key, |root, name| damage(root, name, file)) {
+pub fn find_corruption_in_store(
+    store: &FileStore,
+    key: &str,
+    file: &FileEntry,
+) -> Result<Option<String>, CommandError> {
+    match store.with_local_file(key, |root, name| find_corruption(root, name, file)) {
         // A full disk or an unreachable bucket does not mean that the file is corrupt.
         Err(error) if error.is::<BucketError>() || error.is::<std::io::Error>() => Err(error),
         Err(error) => Ok(Some(error.to_string())),
-        Ok(damage) => Ok(damage),
+        Ok(corruption) => Ok(corruption),
     }
 }
 
-fn list(store: &Store) -> Result<(), Failed> {
-    for name in names(store)? {
-        let manifest = read(store, &name)?;
+fn print_backups(store: &FileStore) -> Result<(), CommandError> {
+    for name in list_backup_names(store)? {
+        let manifest = read_manifest(store, &name)?;
         let databases = manifest.databases.iter();
-        let databases: Vec<&str> = databases.map(|own| own.name.as_str()).collect();
+        let databases: Vec<&str> = databases.map(|database| database.name.as_str()).collect();
         print(&format!(
             "{name}  {:016x}  {}  {}  {}\n",
             manifest.db_id,
-            time(manifest.taken_ns),
-            bytes(manifest.files().map(|file| file.bytes).sum()),
+            format_time(manifest.taken_ns),
+            format_bytes(manifest.files().map(|file| file.bytes).sum()),
             databases.join(", ")
         ));
     }

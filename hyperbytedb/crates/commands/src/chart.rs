@@ -3,10 +3,10 @@
 use std::fmt::Write;
 
 /// The maximum number of lines that remain distinguishable.
-pub const LINES_MAX: usize = 8;
+pub const MAX_CHART_LINES: usize = 8;
 
 /// A line with its name and its points, sorted by time.
-pub struct Line {
+pub struct ChartLine {
     pub name: String,
     /// Times in milliseconds since 1970, and values.
     pub points: Vec<(f64, f64)>,
@@ -27,12 +27,13 @@ fn bounds(values: impl Iterator<Item = f64>) -> [f64; 2] {
 
 /// Draws lines into the given number of columns and rows, with colours if the terminal supports them.
 #[must_use]
-pub fn draw(lines: &[Line], (width, height): (u16, u16), is_coloured: bool) -> String {
+pub fn draw(lines: &[ChartLine], (width, height): (u16, u16), is_coloured: bool) -> String {
     let points = || lines.iter().flat_map(|line| &line.points);
     let times = bounds(points().map(|(time, _)| *time));
     let values = bounds(points().map(|(_, value)| *value));
-    let number = |value: f64| format!("{value:.*}", usize::from(values[1] - values[0] < 100.0) * 2);
-    let labels = [values[1], f64::midpoint(values[0], values[1]), values[0]].map(number);
+    let format_label =
+        |value: f64| format!("{value:.*}", usize::from(values[1] - values[0] < 100.0) * 2);
+    let labels = [values[1], f64::midpoint(values[0], values[1]), values[0]].map(format_label);
     let margin = labels.iter().map(String::len).max().unwrap_or_default();
     let mut canvas = Canvas::new(
         usize::from(width).saturating_sub(margin + 1),
@@ -41,7 +42,7 @@ pub fn draw(lines: &[Line], (width, height): (u16, u16), is_coloured: bool) -> S
     for (line, colour) in lines.iter().zip(1..) {
         canvas.draw(&line.points, times, values, colour);
     }
-    let names = names(lines, &canvas);
+    let legend = legend_entries(lines, &canvas);
     let mut text = String::new();
     for row in 0..canvas.height {
         let label = match row {
@@ -51,10 +52,10 @@ pub fn draw(lines: &[Line], (width, height): (u16, u16), is_coloured: bool) -> S
             _ => "",
         };
         let _ = write!(text, "{label:>margin$}│");
-        push_row(&mut text, &canvas, row, names.get(row), is_coloured);
+        push_row(&mut text, &canvas, row, legend.get(row), is_coloured);
     }
     let _ = writeln!(text, "{:>margin$}└{}", "", "─".repeat(canvas.width));
-    let [from, to] = times.map(time);
+    let [from, to] = times.map(format_time);
     let _ = writeln!(
         text,
         "{from}{to:>0$}",
@@ -64,7 +65,7 @@ pub fn draw(lines: &[Line], (width, height): (u16, u16), is_coloured: bool) -> S
 }
 
 /// The legend to the right of the first rows, if there is room: names and their colours.
-fn names<'a>(lines: &'a [Line], canvas: &Canvas) -> Vec<(&'a str, u8)> {
+fn legend_entries<'a>(lines: &'a [ChartLine], canvas: &Canvas) -> Vec<(&'a str, u8)> {
     let widest = lines.iter().map(|line| line.name.chars().count()).max();
     match lines.len() <= canvas.height / 2 && widest.unwrap_or_default() <= canvas.width / 2 {
         true => lines
@@ -84,20 +85,22 @@ fn push_row(
     is_coloured: bool,
 ) {
     let (name, name_colour) = name.copied().unwrap_or_default();
-    let room = canvas.width - name.chars().count();
-    let cells = &canvas.cells[row * canvas.width..][..room];
-    let letters = cells.iter().map(|cell| (cell.letter(), cell.colour));
+    let plot_width = canvas.width - name.chars().count();
+    let cells = &canvas.cells[row * canvas.width..][..plot_width];
+    let glyphs = cells.iter().map(|cell| (cell.to_char(), cell.colour));
     let mut colour = 0;
     let start = text.len();
-    for (letter, own) in letters.chain(name.chars().map(|letter| (letter, name_colour))) {
-        if is_coloured && own != colour {
-            let _ = match own {
+    for (character, glyph_colour) in
+        glyphs.chain(name.chars().map(|character| (character, name_colour)))
+    {
+        if is_coloured && glyph_colour != colour {
+            let _ = match glyph_colour {
                 0 => write!(text, "\x1b[0m"),
-                _ => write!(text, "\x1b[38;5;{own}m"),
+                _ => write!(text, "\x1b[38;5;{glyph_colour}m"),
             };
-            colour = own;
+            colour = glyph_colour;
         }
-        text.push(letter);
+        text.push(character);
     }
     if colour != 0 {
         text.push_str("\x1b[0m");
@@ -106,7 +109,7 @@ fn push_row(
     text.push('\n');
 }
 
-fn time(milliseconds: f64) -> String {
+fn format_time(milliseconds: f64) -> String {
     let time = chrono::DateTime::from_timestamp_millis(milliseconds as i64);
     time.unwrap_or_default()
         .format("%Y-%m-%d %H:%M:%S")
@@ -115,13 +118,13 @@ fn time(milliseconds: f64) -> String {
 
 /// The dots of a character as bits, and the colour of the last line that crosses it; 0 for none.
 #[derive(Debug, Clone, Copy, Default)]
-struct Cell {
+struct BrailleCell {
     dots: u8,
     colour: u8,
 }
 
-impl Cell {
-    fn letter(self) -> char {
+impl BrailleCell {
+    fn to_char(self) -> char {
         match self.dots {
             0 => ' ',
             dots => char::from_u32(0x2800 + u32::from(dots)).unwrap_or(' '),
@@ -132,7 +135,7 @@ impl Cell {
 struct Canvas {
     width: usize,
     height: usize,
-    cells: Vec<Cell>,
+    cells: Vec<BrailleCell>,
 }
 
 impl Canvas {
@@ -140,39 +143,39 @@ impl Canvas {
         Self {
             width,
             height,
-            cells: vec![Cell::default(); width * height],
+            cells: vec![BrailleCell::default(); width * height],
         }
     }
 
     /// Connects points. A point without a value interrupts the line.
     fn draw(&mut self, points: &[(f64, f64)], times: [f64; 2], values: [f64; 2], colour: u8) {
-        let place = |value: f64, [low, high]: [f64; 2], dots: usize| {
+        let scale = |value: f64, [low, high]: [f64; 2], dots: usize| {
             (value - low) / (high - low) * dots.saturating_sub(1) as f64
         };
-        let mut before: Option<(f64, f64)> = None;
+        let mut previous: Option<(f64, f64)> = None;
         for (time, value) in points {
-            let x = place(*time, times, self.width * 2);
-            let y = place(*value, values, self.height * 4);
+            let x = scale(*time, times, self.width * 2);
+            let y = scale(*value, values, self.height * 4);
             if !(x.is_finite() && y.is_finite()) {
-                before = None;
+                previous = None;
                 continue;
             }
-            let (from_x, from_y) = before.unwrap_or((x, y));
+            let (from_x, from_y) = previous.unwrap_or((x, y));
             let steps = (x - from_x).abs().max((y - from_y).abs()).ceil().max(1.0);
             for step in 0..=steps as usize {
-                let part = step as f64 / steps;
-                self.dot(
-                    from_x + (x - from_x) * part,
-                    from_y + (y - from_y) * part,
+                let fraction = step as f64 / steps;
+                self.set_dot(
+                    from_x + (x - from_x) * fraction,
+                    from_y + (y - from_y) * fraction,
                     colour,
                 );
             }
-            before = Some((x, y));
+            previous = Some((x, y));
         }
     }
 
     /// Sets a dot. The origin is the lower left corner.
-    fn dot(&mut self, x: f64, y: f64, colour: u8) {
+    fn set_dot(&mut self, x: f64, y: f64, colour: u8) {
         const BITS: [[u8; 4]; 2] = [[0x40, 0x04, 0x02, 0x01], [0x80, 0x20, 0x10, 0x08]];
         let (x, y) = (x.round() as usize, y.round() as usize);
         let row = self.height.wrapping_sub(1 + y / 4);
@@ -188,11 +191,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_rises_between_its_axes() {
-        let line = Line {
+    fn rising_line_is_drawn_within_axes() {
+        let line = ChartLine {
             name: "v".into(),
             points: (0..100)
-                .map(|at| (f64::from(at) * 1000.0, f64::from(at)))
+                .map(|second| (f64::from(second) * 1000.0, f64::from(second)))
                 .collect(),
         };
         let text = draw(&[line], (60, 12), false);
@@ -201,17 +204,17 @@ mod tests {
         assert!(lines.iter().all(|line| line.chars().count() <= 60));
         assert!(lines[0].starts_with("99.00"), "{text}");
         assert!(text.contains("1970-01-01 00:00:00"), "{text}");
-        let is_dot = |letter: char| ('\u{2801}'..='\u{28ff}').contains(&letter);
-        let first = |line: &str| line.chars().position(is_dot);
-        let (high, low) = (first(lines[2]).unwrap(), first(lines[8]).unwrap());
+        let is_dot = |character: char| ('\u{2801}'..='\u{28ff}').contains(&character);
+        let first_dot = |line: &str| line.chars().position(is_dot);
+        let (high, low) = (first_dot(lines[2]).unwrap(), first_dot(lines[8]).unwrap());
         assert!(high > low, "{text}");
         assert!(draw(&[], (40, 5), false).lines().count() == 5);
         assert_eq!(draw(&[], (3, 1), false).lines().count(), 2);
     }
 
     #[test]
-    fn lines_have_names_colours_and_gaps() {
-        let line = |name: &str, value: f64| Line {
+    fn chart_has_legend_colours_and_gaps() {
+        let line = |name: &str, value: f64| ChartLine {
             name: name.into(),
             points: vec![(0.0, value), (1e3, f64::NAN), (2e3, value)],
         };

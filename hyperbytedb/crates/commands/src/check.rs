@@ -5,7 +5,7 @@ use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use certificates::Content;
+use certificates::PemContents;
 use config::Config;
 use rustix::fs::{Access, access, statvfs};
 use rustix::io::Errno;
@@ -13,46 +13,46 @@ use rustix::process::{getegid, geteuid};
 use s3::{Bucket, BucketError};
 
 /// The key of a test object that is written to the bucket and removed again.
-const TRIED: &str = "tried-by-config-check";
+const PROBE_KEY: &str = "tried-by-config-check";
 
 /// Tests the directories and certificates in the configuration and, unless `offline` is set, the bucket. Returns one
 /// message for each problem. Leaves no files behind.
 #[must_use]
-pub fn tried(config: &Config, offline: bool) -> Vec<String> {
+pub fn find_problems(config: &Config, offline: bool) -> Vec<String> {
     let storage = &config.storage;
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for (key, directory) in [
         ("storage.data_dir", &storage.data_dir),
         ("storage.wal_dir", &storage.wal_dir),
         ("storage.meta_dir", &storage.meta_dir),
     ] {
-        let tried = write_within(Path::new(directory), storage.disk_min_free_mb << 20);
-        wrong.extend(tried.err().map(|reason| format!("{key}: {reason}")));
+        let result = test_write(Path::new(directory), storage.disk_min_free_mb << 20);
+        problems.extend(result.err().map(|reason| format!("{key}: {reason}")));
     }
     if let Some(files) = config.server.tls_files() {
-        match Content::read(&files.paths()) {
-            Err(error) => wrong.push(error.to_string()),
+        match PemContents::read(&files.paths()) {
+            Err(error) => problems.push(error.to_string()),
             Ok(content) => {
-                let refused = files.config(&content).err();
-                wrong.extend(refused.map(|error| error.to_string()));
-                wrong.extend(files.ended(files.expires(&content)));
+                let tls_error = files.config(&content).err();
+                problems.extend(tls_error.map(|error| error.to_string()));
+                problems.extend(files.expired_message(files.earliest_expiry(&content)));
             }
         }
     }
     if !offline && let Some(mirror) = config.mirror() {
         let runtime = tokio::runtime::Runtime::new();
-        let tried = runtime.map(|runtime| {
+        let result = runtime.map(|runtime| {
             runtime.block_on(async {
                 let bucket = Bucket::open(&mirror.bucket).await?;
-                use_bucket(&bucket).await
+                test_bucket_access(&bucket).await
             })
         });
-        match tried {
-            Ok(tried) => wrong.extend(tried.err().map(|error| error.to_string())),
-            Err(error) => wrong.push(error.to_string()),
+        match result {
+            Ok(result) => problems.extend(result.err().map(|error| error.to_string())),
+            Err(error) => problems.push(error.to_string()),
         }
     }
-    wrong
+    problems
 }
 
 /// Checks that this process may write to the configured directories. Directories that are mounted into a container
@@ -60,7 +60,7 @@ pub fn tried(config: &Config, offline: bool) -> Vec<String> {
 ///
 /// # Errors
 /// When it may not. The message contains the key, the owner of the directory, and a remedy.
-pub fn may_write(config: &Config) -> Result<(), String> {
+pub fn check_write_access(config: &Config) -> Result<(), String> {
     let storage = &config.storage;
     for (key, directory) in [
         ("storage.data_dir", &storage.data_dir),
@@ -69,67 +69,77 @@ pub fn may_write(config: &Config) -> Result<(), String> {
     ] {
         let absolute = std::path::absolute(directory).map_err(|error| error.to_string())?;
         // Missing directories will be created below this one.
-        let there = absolute.ancestors().find_map(|place| {
-            let found = place.metadata().ok()?;
-            Some((place, found))
+        let nearest_existing = absolute.ancestors().find_map(|ancestor| {
+            let metadata = ancestor.metadata().ok()?;
+            Some((ancestor, metadata))
         });
-        let Some((there, found)) = there else {
+        let Some((nearest_existing, metadata)) = nearest_existing else {
             continue;
         };
         // Other errors are reported where they occur.
-        if access(there, Access::WRITE_OK | Access::EXEC_OK) == Err(Errno::ACCESS) {
-            let own = (geteuid().as_raw(), getegid().as_raw());
-            return Err(format!("{key}: {}", refused(&absolute, there, &found, own)));
+        if access(nearest_existing, Access::WRITE_OK | Access::EXEC_OK) == Err(Errno::ACCESS) {
+            let process_ids = (geteuid().as_raw(), getegid().as_raw());
+            return Err(format!(
+                "{key}: {}",
+                describe_permission_error(&absolute, nearest_existing, &metadata, process_ids)
+            ));
         }
     }
     Ok(())
 }
 
 /// Explains why this user and group cannot write to or create a directory, and how to fix it.
-fn refused(wanted: &Path, there: &Path, found: &Metadata, (user, group): (u32, u32)) -> String {
-    let (owner, of_group) = (found.uid(), found.gid());
-    let mode = found.mode() & 0o7777;
-    let mend = match wanted == there {
+fn describe_permission_error(
+    directory: &Path,
+    nearest_existing: &Path,
+    metadata: &Metadata,
+    (user, group): (u32, u32),
+) -> String {
+    let (owner, owner_group) = (metadata.uid(), metadata.gid());
+    let mode = metadata.mode() & 0o7777;
+    let fix_command = match directory == nearest_existing {
         true => format!("chown -R {user}:{group}"),
         false => format!("install -d -o {user} -g {group}"),
     };
     format!(
         "{} belongs to user {owner} (mode {mode:o}), and this process (user {user}) cannot write to it: \
-         run `{mend} {}`, or start the process as the owner (docker run --user {owner}:{of_group})",
-        there.display(),
-        wanted.display()
+         run `{fix_command} {}`, or start the process as the owner (docker run --user {owner}:{owner_group})",
+        nearest_existing.display(),
+        directory.display()
     )
 }
 
 /// Writes a test file to a directory, or to its closest existing parent.
-fn write_within(directory: &Path, free_bytes_min: u64) -> Result<(), String> {
+fn test_write(directory: &Path, min_free_bytes: u64) -> Result<(), String> {
     let absolute = std::path::absolute(directory).map_err(|error| error.to_string())?;
-    let there = absolute.ancestors().find(|place| place.exists());
-    let there = there.ok_or_else(|| format!("cannot create {}", directory.display()))?;
-    let written = tempfile::tempfile_in(there).and_then(|mut file| {
+    let nearest_existing = absolute.ancestors().find(|ancestor| ancestor.exists());
+    let nearest_existing =
+        nearest_existing.ok_or_else(|| format!("cannot create {}", directory.display()))?;
+    let written = tempfile::tempfile_in(nearest_existing).and_then(|mut file| {
         file.write_all(b"tried")?;
         file.sync_all()
     });
-    written.map_err(|error| format!("cannot write to {}: {error}", there.display()))?;
-    let disk = statvfs(there).map_err(|error| format!("{}: {error}", there.display()))?;
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-    match free > free_bytes_min {
+    written.map_err(|error| format!("cannot write to {}: {error}", nearest_existing.display()))?;
+    let disk = statvfs(nearest_existing)
+        .map_err(|error| format!("{}: {error}", nearest_existing.display()))?;
+    let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize);
+    match free_bytes > min_free_bytes {
         true => Ok(()),
         false => Err(format!(
             "{} MiB are free, and writes are rejected below storage.disk_min_free_mb = {}",
-            free >> 20,
-            free_bytes_min >> 20
+            free_bytes >> 20,
+            min_free_bytes >> 20
         )),
     }
 }
 
-async fn use_bucket(bucket: &Bucket) -> Result<(), BucketError> {
-    bucket.put(TRIED, b"tried".to_vec()).await?;
-    let read = bucket.get_range(TRIED, 1, 2).await;
-    let listed = bucket.list(TRIED).await;
-    bucket.delete(TRIED).await?;
-    read?;
-    listed.map(|_| ())
+async fn test_bucket_access(bucket: &Bucket) -> Result<(), BucketError> {
+    bucket.put(PROBE_KEY, b"tried".to_vec()).await?;
+    let read_result = bucket.get_range(PROBE_KEY, 1, 2).await;
+    let list_result = bucket.list(PROBE_KEY).await;
+    bucket.delete(PROBE_KEY).await?;
+    read_result?;
+    list_result.map(|_| ())
 }
 
 #[cfg(test)]
@@ -137,43 +147,47 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_may_not_write_is_told_what_to_do() {
-        let place = tempfile::tempdir().unwrap();
-        let found = place.path().metadata().unwrap();
-        let told = refused(place.path(), place.path(), &found, (1500, 1500));
-        let path = place.path().display();
+    fn permission_error_suggests_fix_command() {
+        let sandbox = tempfile::tempdir().unwrap();
+        let metadata = sandbox.path().metadata().unwrap();
+        let message =
+            describe_permission_error(sandbox.path(), sandbox.path(), &metadata, (1500, 1500));
+        let path = sandbox.path().display();
         assert!(
-            told.contains(&format!("`chown -R 1500:1500 {path}`")),
-            "{told}"
+            message.contains(&format!("`chown -R 1500:1500 {path}`")),
+            "{message}"
         );
-        let told = refused(&place.path().join("a"), place.path(), &found, (7, 8));
+        let message =
+            describe_permission_error(&sandbox.path().join("a"), sandbox.path(), &metadata, (7, 8));
         assert!(
-            told.contains(&format!("`install -d -o 7 -g 8 {path}/a`")),
-            "{told}"
+            message.contains(&format!("`install -d -o 7 -g 8 {path}/a`")),
+            "{message}"
         );
         let mut config = Config::default();
-        config.storage.data_dir = place.path().display().to_string();
+        config.storage.data_dir = sandbox.path().display().to_string();
         config.storage.wal_dir = config.storage.data_dir.clone();
         config.storage.meta_dir = config.storage.data_dir.clone();
-        assert_eq!(may_write(&config), Ok(()));
+        assert_eq!(check_write_access(&config), Ok(()));
     }
 
     #[test]
-    fn a_directory_that_cannot_be_made_and_a_full_disk_are_named() {
-        let place = tempfile::tempdir().unwrap();
-        let new = place.path().join("a/b");
-        assert_eq!(write_within(&new, 0), Ok(()));
-        assert!(!new.exists());
-        let full = write_within(&new, u64::MAX).unwrap_err();
-        assert!(full.contains("are free"), "{full}");
-        assert!(write_within(Path::new("/proc/nothing"), 0).is_err());
+    fn check_reports_bad_directory_full_disk_and_missing_cert() {
+        let sandbox = tempfile::tempdir().unwrap();
+        let new_directory = sandbox.path().join("a/b");
+        assert_eq!(test_write(&new_directory, 0), Ok(()));
+        assert!(!new_directory.exists());
+        let error = test_write(&new_directory, u64::MAX).unwrap_err();
+        assert!(error.contains("are free"), "{error}");
+        assert!(test_write(Path::new("/proc/nothing"), 0).is_err());
         let mut config = Config::default();
         config.server.tls_enabled = true;
         config.server.tls_cert_path = "/nowhere/cert.pem".into();
-        let wrong = tried(&config, true);
+        let problems = find_problems(&config, true);
         assert!(
-            wrong.iter().any(|text| text.contains("/nowhere/cert.pem")),
-            "{wrong:?}"
+            problems
+                .iter()
+                .any(|text| text.contains("/nowhere/cert.pem")),
+            "{problems:?}"
         );
     }
 }

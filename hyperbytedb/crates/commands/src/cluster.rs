@@ -5,22 +5,22 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use client::connection::{Connection, ConnectionError};
-use client::output::{aligned, print, print_over, word};
+use client::output::{format_table, format_value, print, redraw};
 use hyper::Method;
 use serde_json::{Value, json};
 
 /// Longer than the nodes' own timeouts for each other.
-const LIMIT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The nodes may have to read all their files.
-const COMPARE_LIMIT: Duration = Duration::from_secs(600);
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The pause between two comparisons.
-const AGAIN: Duration = Duration::from_millis(500);
+const COMPARE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Show the state of a cluster, or change its members
 #[derive(Debug, Args)]
 pub struct ClusterCommand {
     #[command(subcommand)]
-    what: What,
+    what: ClusterSubcommand,
     #[command(flatten)]
     connection: Connection,
     /// Print the node's response as JSON
@@ -29,7 +29,7 @@ pub struct ClusterCommand {
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum ClusterSubcommand {
     /// Show the leader, and how far the other nodes are behind this one
     Status {
         /// Also compare the data of all nodes, and list the days that differ
@@ -65,139 +65,145 @@ enum What {
 /// # Errors
 /// When the node is unreachable or rejects the request.
 pub fn run(command: &ClusterCommand) -> Result<(), ConnectionError> {
-    let What::Status {
+    let ClusterSubcommand::Status {
         watch: Some(seconds),
         ..
     } = command.what
     else {
-        return answer(command).map(|text| print(&text));
+        return execute(command).map(|text| print(&text));
     };
     // Errors are printed, too, since a user may be watching for a node that stops answering.
-    while print_over(&answer(command).unwrap_or_else(|error| format!("{error}\n"))) {
+    while redraw(&execute(command).unwrap_or_else(|error| format!("{error}\n"))) {
         std::thread::sleep(Duration::from_secs(seconds.max(1)));
     }
     Ok(())
 }
 
-fn answer(command: &ClusterCommand) -> Result<String, ConnectionError> {
-    let get = |path| command.connection.ask(Method::GET, path, None, LIMIT);
+fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
+    let get = |path| {
+        command
+            .connection
+            .request_json(Method::GET, path, None, REQUEST_TIMEOUT)
+    };
     let post = |path, body| {
         let connection = &command.connection;
-        connection.ask(Method::POST, path, Some(&body), LIMIT)
+        connection.request_json(Method::POST, path, Some(&body), REQUEST_TIMEOUT)
     };
-    let (answer, text) = match &command.what {
-        What::Status {
+    let (response, text) = match &command.what {
+        ClusterSubcommand::Status {
             digests,
             wait_equal,
             ..
         } => {
-            let compared = match *digests || wait_equal.is_some() {
+            let comparison = match *digests || wait_equal.is_some() {
                 true => Some(compare(&command.connection, wait_equal.unwrap_or(0))?),
                 false => None,
             };
             // Requested last, because a comparison can take minutes.
-            let mut answer = json!({
+            let mut response = json!({
                 "leader": get("/cluster/leader").unwrap_or(Value::Null),
                 "metrics": get("/cluster/metrics")?,
             });
-            let mut text = table(&answer);
-            if let Some(compared) = compared {
-                text.push_str(&differences(&compared));
-                if wait_equal.is_some() && !are_equal(&compared) {
-                    return Err(ConnectionError::Different(text));
+            let mut text = format_status(&response);
+            if let Some(comparison) = comparison {
+                text.push_str(&format_differences(&comparison));
+                if wait_equal.is_some() && !all_equal(&comparison) {
+                    return Err(ConnectionError::DataMismatch(text));
                 }
-                if !are_compared(&compared) {
+                if !all_compared(&comparison) {
                     return Err(ConnectionError::NotCompared(text));
                 }
-                answer["replicas"] = compared;
+                response["replicas"] = comparison;
             }
-            (answer, text)
+            (response, text)
         }
-        What::Drain => {
-            let answer = post("/internal/drain", Value::Null)?;
+        ClusterSubcommand::Drain => {
+            let response = post("/internal/drain", Value::Null)?;
             let text = format!(
                 "draining; {} entries are still being sent\n",
-                answer["remaining"]
+                response["remaining"]
             );
-            (answer, text)
+            (response, text)
         }
-        What::AddNode { node_id, addr } => {
+        ClusterSubcommand::AddNode { node_id, addr } => {
             let body = json!({ "node_id": node_id, "addr": addr });
-            let answer = post("/cluster/membership/add-node", body)?;
-            let told = match answer["heard"].as_bool() {
+            let response = post("/cluster/membership/add-node", body)?;
+            let outcome = match response["heard"].as_bool() {
                 Some(false) => "was added, but does not respond: start it, or check the address",
                 _ => "was added",
             };
-            (answer, format!("node {node_id} at {addr} {told}\n"))
+            (response, format!("node {node_id} at {addr} {outcome}\n"))
         }
-        What::RemoveNode { node_id, addr } => {
+        ClusterSubcommand::RemoveNode { node_id, addr } => {
             let body = json!({ "node_id": node_id, "addr": addr });
-            let answer = post("/cluster/membership/remove-node", body)?;
-            (answer, format!("node {node_id} was removed\n"))
+            let response = post("/cluster/membership/remove-node", body)?;
+            (response, format!("node {node_id} was removed\n"))
         }
     };
     Ok(match command.json {
-        true => format!("{answer}\n"),
+        true => format!("{response}\n"),
         false => text,
     })
 }
 
 /// Compares the data of all nodes. While it differs, repeats the comparison for up to `wait_secs` seconds.
 fn compare(connection: &Connection, wait_secs: u64) -> Result<Value, ConnectionError> {
-    let until = Instant::now() + Duration::from_secs(wait_secs);
+    let deadline = Instant::now() + Duration::from_secs(wait_secs);
     loop {
         let path = "/cluster/replicas?flush=true";
-        let compared = connection.ask(Method::GET, path, None, COMPARE_LIMIT);
-        let compared = compared.and_then(|mut compared| {
+        let comparison = connection.request_json(Method::GET, path, None, COMPARE_TIMEOUT);
+        let comparison = comparison.and_then(|mut comparison| {
             // A node that is still syncing lacks data, even if its last comparison found no difference.
-            let metrics = connection.ask(Method::GET, "/cluster/metrics", None, LIMIT)?;
-            compared["syncing"] = syncing(&metrics).into();
-            Ok(compared)
+            let metrics =
+                connection.request_json(Method::GET, "/cluster/metrics", None, REQUEST_TIMEOUT)?;
+            comparison["syncing"] = syncing_nodes(&metrics).into();
+            Ok(comparison)
         });
-        let is_over = Instant::now() >= until;
-        match compared {
-            Ok(compared) if is_over || are_equal(&compared) => return Ok(compared),
-            Err(error) if is_over => return Err(error),
-            _ => std::thread::sleep(AGAIN),
+        let is_timed_out = Instant::now() >= deadline;
+        match comparison {
+            Ok(comparison) if is_timed_out || all_equal(&comparison) => return Ok(comparison),
+            Err(error) if is_timed_out => return Err(error),
+            _ => std::thread::sleep(COMPARE_INTERVAL),
         }
     }
 }
 
-fn peers(compared: &Value) -> impl Iterator<Item = &Value> {
-    compared["peers"].as_array().into_iter().flatten()
+fn peers(comparison: &Value) -> impl Iterator<Item = &Value> {
+    comparison["peers"].as_array().into_iter().flatten()
 }
 
 /// Returns true if all data was compared and is the same.
-fn are_equal(compared: &Value) -> bool {
-    let is_whole = compared["syncing"].as_array().is_none_or(Vec::is_empty);
-    is_whole && peers(compared).all(|peer| peer["state"] == "equal" && peer["busy_hours"] == 0)
+fn all_equal(comparison: &Value) -> bool {
+    let none_syncing = comparison["syncing"].as_array().is_none_or(Vec::is_empty);
+    none_syncing
+        && peers(comparison).all(|peer| peer["state"] == "equal" && peer["busy_hours"] == 0)
 }
 
 /// Returns true if the contents of every node are known.
-fn are_compared(compared: &Value) -> bool {
-    peers(compared).all(|peer| peer["error"].as_str().unwrap_or_default().is_empty())
+fn all_compared(comparison: &Value) -> bool {
+    peers(comparison).all(|peer| peer["error"].as_str().unwrap_or_default().is_empty())
 }
 
 /// The nodes that are still copying data from others and answer no queries.
-fn syncing(metrics: &Value) -> Vec<String> {
-    let own = (&metrics["state"], &metrics["node_addr"]);
+fn syncing_nodes(metrics: &Value) -> Vec<String> {
+    let local = (&metrics["state"], &metrics["node_addr"]);
     let peers = metrics["peers"].as_array().into_iter().flatten();
-    let all = peers
+    let nodes = peers
         .map(|peer| (&peer["state"], &peer["addr"]))
-        .chain([own]);
-    let syncing = all.filter(|(state, _)| *state == "syncing");
-    syncing.map(|(_, addr)| word(addr)).collect()
+        .chain([local]);
+    let syncing = nodes.filter(|(state, _)| *state == "syncing");
+    syncing.map(|(_, addr)| format_value(addr)).collect()
 }
 
 /// Formats `/cluster/replicas` as text.
-fn differences(compared: &Value) -> String {
+fn format_differences(comparison: &Value) -> String {
     let mut text = String::new();
-    for addr in compared["syncing"].as_array().into_iter().flatten() {
+    for addr in comparison["syncing"].as_array().into_iter().flatten() {
         // Writing to a string cannot fail.
-        let _written = writeln!(text, "{}: initial sync in progress", word(addr));
+        let _written = writeln!(text, "{}: initial sync in progress", format_value(addr));
     }
-    for peer in peers(compared) {
-        let (addr, state) = (word(&peer["addr"]), word(&peer["state"]));
+    for peer in peers(comparison) {
+        let (addr, state) = (format_value(&peer["addr"]), format_value(&peer["state"]));
         // Writing to a string cannot fail.
         let _written = match (peer["error"].as_str(), peer["busy_hours"].as_u64()) {
             (Some(error), _) if !error.is_empty() => {
@@ -213,10 +219,10 @@ fn differences(compared: &Value) -> String {
             let _written = writeln!(
                 text,
                 "  {} of {}.{}.{}: {} values here, {} there",
-                word(&day["day"]),
-                word(&day["database"]),
-                word(&day["policy"]),
-                word(&day["measurement"]),
+                format_value(&day["day"]),
+                format_value(&day["database"]),
+                format_value(&day["policy"]),
+                format_value(&day["measurement"]),
                 day["values_here"],
                 day["values_there"]
             );
@@ -226,7 +232,7 @@ fn differences(compared: &Value) -> String {
 }
 
 /// Formats `/cluster/leader` and `/cluster/metrics` as text.
-fn table(status: &Value) -> String {
+fn format_status(status: &Value) -> String {
     let (leader, metrics) = (&status["leader"], &status["metrics"]);
     let mut rows = vec![
         [
@@ -241,34 +247,34 @@ fn table(status: &Value) -> String {
         .map(str::to_string)
         .to_vec(),
         vec![
-            word(&metrics["node_id"]),
-            word(&metrics["node_addr"]),
-            format!("{} (asked)", word(&metrics["state"])),
+            format_value(&metrics["node_id"]),
+            format_value(&metrics["node_addr"]),
+            format!("{} (asked)", format_value(&metrics["state"])),
             "-".to_string(),
             "-".to_string(),
             "-".to_string(),
-            word(&metrics["clock_offset_ms"]),
+            format_value(&metrics["clock_offset_ms"]),
         ],
     ];
     for peer in metrics["peers"].as_array().into_iter().flatten() {
         rows.push(vec![
-            word(&peer["node_id"]),
-            word(&peer["addr"]),
-            word(&peer["state"]),
-            word(&peer["lag_entries"]),
+            format_value(&peer["node_id"]),
+            format_value(&peer["addr"]),
+            format_value(&peer["state"]),
+            format_value(&peer["lag_entries"]),
             format!("{:.1}", peer["lag_seconds"].as_f64().unwrap_or(0.0)),
-            word(&peer["hint_bytes"]),
-            word(&peer["clock_offset_ms"]),
+            format_value(&peer["hint_bytes"]),
+            format_value(&peer["clock_offset_ms"]),
         ]);
     }
-    let mut text = aligned(&rows);
-    let told = match leader["leader_addr"].as_str() {
+    let mut text = format_table(&rows);
+    let leader_line = match leader["leader_addr"].as_str() {
         Some(leader) => format!("{leader} is the leader\n"),
         None => "no leader: schema changes are unavailable\n".to_string(),
     };
-    text.push_str(&told);
-    for sentence in metrics["degraded"].as_array().into_iter().flatten() {
-        let _written = writeln!(text, "! {}", word(sentence));
+    text.push_str(&leader_line);
+    for warning in metrics["degraded"].as_array().into_iter().flatten() {
+        let _written = writeln!(text, "! {}", format_value(warning));
     }
     text
 }
@@ -278,30 +284,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_are_equal_when_all_was_compared() {
+    fn nodes_are_equal_only_after_complete_comparison() {
         let peer = |state: &str, busy: u64, error: &str| {
             json!({ "peers": [{ "addr": "b:1", "state": state, "busy_hours": busy, "error": error,
                 "differing": [{ "day": "2026-01-02", "database": "d", "policy": "p",
                     "measurement": "m", "values_here": 1, "values_there": 2 }] }] })
         };
-        assert!(are_equal(&peer("equal", 0, "")));
-        assert!(!are_equal(&peer("equal", 1, "")));
-        assert!(!are_equal(&peer("unknown", 0, "away")));
-        assert!(!are_compared(&peer("unknown", 0, "away")));
-        let mut filling = peer("equal", 0, "");
-        filling["syncing"] = syncing(&json!({ "state": "syncing", "node_addr": "a:1" })).into();
-        assert!(!are_equal(&filling));
-        assert!(differences(&filling).starts_with("a:1: initial sync"));
-        let told = differences(&peer("differs", 2, ""));
+        assert!(all_equal(&peer("equal", 0, "")));
+        assert!(!all_equal(&peer("equal", 1, "")));
+        assert!(!all_equal(&peer("unknown", 0, "away")));
+        assert!(!all_compared(&peer("unknown", 0, "away")));
+        let mut initial_sync = peer("equal", 0, "");
+        initial_sync["syncing"] =
+            syncing_nodes(&json!({ "state": "syncing", "node_addr": "a:1" })).into();
+        assert!(!all_equal(&initial_sync));
+        assert!(format_differences(&initial_sync).starts_with("a:1: initial sync"));
+        let text = format_differences(&peer("differs", 2, ""));
         assert_eq!(
-            told,
+            text,
             "b:1: differs, excluding 2 hours that receive writes\n  \
              2026-01-02 of d.p.m: 1 values here, 2 there\n"
         );
     }
 
     #[test]
-    fn the_table_has_a_line_for_each_node_and_what_is_wrong() {
+    fn status_lists_nodes_leader_and_warnings() {
         let status = json!({
             "leader": { "leader_addr": "a:1" },
             "metrics": {
@@ -312,12 +319,12 @@ mod tests {
             },
         });
         assert_eq!(
-            table(&status),
+            format_status(&status),
             "node  address  state           behind  seconds  hinted  clock, ms\n\
              1     a:1      active (asked)  -       -        -       0\n\
              2     b:1      disconnected    7       1.3      99      3\n\
              a:1 is the leader\n! clock: wrong\n"
         );
-        assert!(table(&json!({})).contains("no leader"));
+        assert!(format_status(&json!({})).contains("no leader"));
     }
 }

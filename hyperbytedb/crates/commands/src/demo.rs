@@ -7,11 +7,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use client::connection::{Connection, ConnectionError, encode_parameter};
-use client::output::ended;
+use client::output::report_outcome;
 use hyper::Method;
 
-const LIMIT: Duration = Duration::from_secs(30);
-const EACH: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 const CITIES: [(&str, f64); 4] = [
     ("bergen", 8.0),
     ("cairo", 27.0),
@@ -21,7 +21,7 @@ const CITIES: [(&str, f64); 4] = [
 
 /// Write sample data: an hour of history, then one point per second for several hosts and cities
 #[derive(Debug, Clone, Args)]
-pub struct Demo {
+pub struct DemoCommand {
     /// Database to write to, created if needed
     #[arg(long, visible_alias = "db", default_value = "demo")]
     database: String,
@@ -39,65 +39,70 @@ pub struct Demo {
 }
 
 #[must_use]
-pub fn run(demo: &Demo) -> ExitCode {
-    ended(write(demo))
+pub fn run(command: &DemoCommand) -> ExitCode {
+    report_outcome(write_sample_data(command))
 }
 
-fn write(demo: &Demo) -> Result<(), ConnectionError> {
-    let mut session = demo.connection.session()?;
-    let create = format!("CREATE DATABASE {}", influxql::quote_ident(&demo.database));
-    session.query(format!("q={}", encode_parameter(&create)), LIMIT)?;
-    let target = encode_parameter(&demo.database);
-    let policy = encode_parameter(demo.policy.as_deref().unwrap_or_default());
+fn write_sample_data(command: &DemoCommand) -> Result<(), ConnectionError> {
+    let mut session = command.connection.session()?;
+    let create = format!(
+        "CREATE DATABASE {}",
+        influxql::quote_ident(&command.database)
+    );
+    session.query(format!("q={}", encode_parameter(&create)), REQUEST_TIMEOUT)?;
+    let target = encode_parameter(&command.database);
+    let policy = encode_parameter(command.policy.as_deref().unwrap_or_default());
     let path = format!("/write?db={target}&rp={policy}&precision=s");
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let start = now.map_or(3600, |since| since.as_secs());
-    let mut lines: String = (start - 3600..start).map(|at| points(demo, at)).collect();
-    let began = Instant::now();
-    for (number, second) in (1..).zip(start..) {
-        lines.push_str(&points(demo, second));
+    let mut lines: String = (start - 3600..start)
+        .map(|second| points_at(command, second))
+        .collect();
+    let started_at = Instant::now();
+    for (tick, second) in (1..).zip(start..) {
+        lines.push_str(&points_at(command, second));
         let body = std::mem::take(&mut lines).into();
-        let reply = session.send(Method::POST, &path, "text/plain", body, LIMIT)?;
-        let body = session.accepted(reply)?;
-        session.read_whole(body)?;
-        if demo
+        let response = session.send(Method::POST, &path, "text/plain", body, REQUEST_TIMEOUT)?;
+        let body = session.check_status(response)?;
+        session.read_to_end(body)?;
+        if command
             .seconds
-            .is_some_and(|seconds| u64::from(number) > seconds)
+            .is_some_and(|seconds| u64::from(tick) > seconds)
         {
             break;
         }
-        std::thread::sleep((EACH * number).saturating_sub(began.elapsed()));
+        std::thread::sleep((WRITE_INTERVAL * tick).saturating_sub(started_at.elapsed()));
     }
     Ok(())
 }
 
 /// A pseudo-random value between -1 and 1 that depends only on the arguments.
-fn noise(second: u64, of: u64) -> f64 {
-    let mixed = (second ^ of.wrapping_mul(0x9E37_79B9)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+fn noise(second: u64, seed: u64) -> f64 {
+    let mixed = (second ^ seed.wrapping_mul(0x9E37_79B9)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     ((mixed >> 40) as f64 / f64::from(1_u32 << 23)) - 1.0
 }
 
 /// The points of one second.
-fn points(demo: &Demo, second: u64) -> String {
+fn points_at(command: &DemoCommand, second: u64) -> String {
     let mut lines = String::new();
     let wave =
         |period: u64, shift: f64| ((second % period) as f64 / period as f64 * TAU + shift).sin();
-    for host in 0..demo.hosts {
-        let own = f64::from(host);
-        let used = 45.0 + 30.0 * wave(600, own) + 10.0 * noise(second, host.into());
-        let free = 8_000_000 - (second % 3600) * 1000 / u64::from(host + 1);
+    for host in 0..command.hosts {
+        let phase = f64::from(host);
+        let cpu_percent = 45.0 + 30.0 * wave(600, phase) + 10.0 * noise(second, host.into());
+        let memory_free = 8_000_000 - (second % 3600) * 1000 / u64::from(host + 1);
         // Writing to a string cannot fail.
         let _written = writeln!(
             lines,
-            "host,host=host{host} cpu_percent={used:.1},memory_free={free}i {second}"
+            "host,host=host{host} cpu_percent={cpu_percent:.1},memory_free={memory_free}i {second}"
         );
     }
-    for (number, (city, mean)) in (1000..).zip(CITIES) {
-        let warm = mean + 5.0 * wave(86_400, 0.0) + 0.2 * noise(second, number);
-        let wind = 4.0 + 3.0 * wave(5000, mean) + noise(second, number + 100);
+    for (seed, (city, mean)) in (1000..).zip(CITIES) {
+        let temperature = mean + 5.0 * wave(86_400, 0.0) + 0.2 * noise(second, seed);
+        let wind = 4.0 + 3.0 * wave(5000, mean) + noise(second, seed + 100);
         let _written = writeln!(
             lines,
-            "weather,city={city} temperature={warm:.2},wind={wind:.1} {second}"
+            "weather,city={city} temperature={temperature:.2},wind={wind:.1} {second}"
         );
     }
     lines

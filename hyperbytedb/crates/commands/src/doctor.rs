@@ -1,8 +1,8 @@
 //! `hyperbytedb doctor`: sends the same queries to an InfluxDB and to a node, and says whether clients can switch.
 
+mod adapters;
 mod directory;
 mod grafana;
-mod servers;
 
 use std::fs::File;
 use std::io::{BufReader, Write};
@@ -13,15 +13,17 @@ use std::time::Duration;
 use clap::Args;
 use client::connection::{Connection, is_access_denied};
 use client::influx_login::InfluxLogin;
-use client::output::{DIFFERENT, Failed, PARTLY, ended, print, print_json};
+use client::output::{
+    CommandError, EXIT_DATA_MISMATCH, EXIT_PARTIAL, print, print_json, report_outcome,
+};
 use client::server_url::{parse_database_url, parse_grafana_url};
 use compare::access_log;
-use compare::examine::{ExamineError, Options, SCRATCH, Server, Side, examine};
+use compare::examine::{ExamineError, ExamineOptions, SCRATCH_PREFIX, Server, Side, examine};
 use compare::report::{Conclusion, Report};
 use influxql::parse_duration;
 use url::Url;
 
-use servers::{Connected, Here};
+use adapters::{HttpServer, TerminalEnvironment};
 
 /// Compare query results between InfluxDB 1.x and a node, and report whether clients can switch.
 ///
@@ -31,7 +33,7 @@ use servers::{Connected, Here};
 /// Exit status: 0 if clients can switch, 5 if results differ, 3 if the comparison is inconclusive (no differences, but
 /// queries were rejected or skipped, or there was no data).
 #[derive(Debug, Clone, Args)]
-pub struct Doctor {
+pub struct DoctorCommand {
     /// InfluxDB URL. If omitted, only checks that the node responds as clients expect
     #[arg(long, alias = "against", value_parser = parse_database_url)]
     from: Option<Url>,
@@ -83,24 +85,24 @@ fn duration(text: &str) -> Result<Duration, String> {
 
 /// Runs the command.
 #[must_use]
-pub fn run(doctor: &Doctor) -> ExitCode {
-    let outcome = doctor.examine().and_then(|report| {
-        doctor.output(&report)?;
+pub fn run(command: &DoctorCommand) -> ExitCode {
+    let outcome = command.examine().and_then(|report| {
+        command.write_report(&report)?;
         Ok(report.conclusion)
     });
     match outcome {
         Ok(Conclusion::Passed) => ExitCode::SUCCESS,
-        Ok(Conclusion::Different) => ExitCode::from(DIFFERENT),
-        Ok(Conclusion::Inconclusive) => ExitCode::from(PARTLY),
-        Err(error) => ended(Err::<(), _>(error)),
+        Ok(Conclusion::Different) => ExitCode::from(EXIT_DATA_MISMATCH),
+        Ok(Conclusion::Inconclusive) => ExitCode::from(EXIT_PARTIAL),
+        Err(error) => report_outcome(Err::<(), _>(error)),
     }
 }
 
-impl Doctor {
-    fn examine(&self) -> Result<Report, Failed> {
+impl DoctorCommand {
+    fn examine(&self) -> Result<Report, CommandError> {
         let options = self.options()?;
         let node = match &self.to {
-            Some(url) => self.connection.clone().at(url.clone()),
+            Some(url) => self.connection.clone().with_url(url.clone()),
             None => self.connection.clone(),
         };
         let influxdb = self
@@ -110,48 +112,55 @@ impl Doctor {
         let influxdb = influxdb.transpose()?;
         if influxdb
             .as_ref()
-            .is_some_and(|old| old.name() == node.name())
+            .is_some_and(|influxdb| influxdb.redacted_url() == node.redacted_url())
         {
-            let url = node.name();
+            let url = node.redacted_url();
             return Err(format!(
                 "{url} is both InfluxDB and the node; give the node's URL with --to"
             )
             .into());
         }
-        let mut new = Connected::to(&node)?;
-        let mut old = influxdb.as_ref().map(Connected::to).transpose()?;
-        let old = old.as_mut().map(|old| old as &mut dyn Server);
-        let mut here = Here::new(self.write_test)?;
-        examine(old, &mut new, &mut here, &options)
-            .map_err(|error| name_server(error, influxdb.as_ref().unwrap_or(&node), &node))
+        let mut node_server = HttpServer::new(&node)?;
+        let mut influxdb_server = influxdb.as_ref().map(HttpServer::new).transpose()?;
+        let influxdb_server = influxdb_server
+            .as_mut()
+            .map(|server| server as &mut dyn Server);
+        let mut environment = TerminalEnvironment::new(self.write_test)?;
+        examine(
+            influxdb_server,
+            &mut node_server,
+            &mut environment,
+            &options,
+        )
+        .map_err(|error| add_server_context(error, influxdb.as_ref().unwrap_or(&node), &node))
     }
 
-    fn options(&self) -> Result<Options, Failed> {
+    fn options(&self) -> Result<ExamineOptions, CommandError> {
         let access_log = self.access_log.as_ref().map(|path| {
             File::open(path)
                 .and_then(|file| access_log::read(BufReader::new(file)))
                 .map_err(|error| format!("{}: {error}", path.display()))
         });
         let dashboards = match (&self.grafana, &self.dashboards) {
-            (Some(url), _) => Some(grafana::dashboards(
+            (Some(url), _) => Some(grafana::fetch_dashboards(
                 url,
                 self.grafana_token_file.as_deref(),
             )?),
-            (None, Some(path)) => Some(directory::dashboards(path)?),
+            (None, Some(path)) => Some(directory::load_dashboards(path)?),
             (None, None) => None,
         };
-        Ok(Options {
+        Ok(ExamineOptions {
             databases: self.databases.clone(),
-            last: self.last,
+            lookback: self.last,
             clients: self.only.clone(),
-            rate: self.rate,
-            scratch: self.write_test.then(scratch_name),
+            rate_limit: self.rate,
+            scratch_database: self.write_test.then(scratch_database_name),
             dashboards,
             access_log: access_log.transpose()?,
         })
     }
 
-    fn output(&self, report: &Report) -> Result<(), Failed> {
+    fn write_report(&self, report: &Report) -> Result<(), CommandError> {
         match &self.json {
             Some(path) if path.as_os_str() == "-" => print_json(report),
             Some(path) => {
@@ -167,25 +176,31 @@ impl Doctor {
 }
 
 /// A random name for the temporary database.
-fn scratch_name() -> String {
+fn scratch_database_name() -> String {
     let random = std::hash::BuildHasher::hash_one(&foldhash::fast::RandomState::default(), 0);
-    format!("{SCRATCH}{random:016x}")
+    format!("{SCRATCH_PREFIX}{random:016x}")
 }
 
 /// Adds the URL of the server that an error is about, and the options for its credentials if it denied access.
-fn name_server(error: ExamineError, old: &Connection, new: &Connection) -> Failed {
-    let connection = |side: &Side| if *side == Side::Old { old } else { new };
+fn add_server_context(
+    error: ExamineError,
+    influxdb: &Connection,
+    node: &Connection,
+) -> CommandError {
+    let connection = |side: &Side| if *side == Side::Old { influxdb } else { node };
     match &error {
-        ExamineError::Unreachable { side, reason } => connection(side).unreachable(reason).into(),
-        ExamineError::Refused {
+        ExamineError::Unreachable { side, reason } => {
+            connection(side).unreachable_error(reason).into()
+        }
+        ExamineError::Rejected {
             side,
             status,
             reason,
             ..
-        } if is_access_denied(*status) => connection(side).refusal(*status, reason).into(),
-        ExamineError::Refused { side, .. } | ExamineError::NoDatabase { side, .. } => {
-            format!("{}: {error}", connection(side).name()).into()
+        } if is_access_denied(*status) => connection(side).rejection_error(*status, reason).into(),
+        ExamineError::Rejected { side, .. } | ExamineError::DatabaseNotFound { side, .. } => {
+            format!("{}: {error}", connection(side).redacted_url()).into()
         }
-        ExamineError::Probes(_) | ExamineError::UnknownClient { .. } => error.into(),
+        ExamineError::InvalidProbes(_) | ExamineError::UnknownClient { .. } => error.into(),
     }
 }

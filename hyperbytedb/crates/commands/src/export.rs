@@ -11,15 +11,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::Args;
 use client::connection::{Connection, encode_parameter};
-use client::output::{Failed, Partly, ended};
-use client::progress::Progress;
-use export_formats::{BROKEN_OFF, LEFT_OUT};
+use client::output::{CommandError, PartialFailure, report_outcome};
+use client::progress::ProgressDisplay;
+use export_formats::{INCOMPLETE_MARKER, SKIPPED_MARKER};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use hyper::Method;
 
 /// The node first flushes its memory to files.
-const LIMIT: Duration = Duration::from_secs(600);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Export the points of a database as line protocol or Parquet.
 ///
@@ -29,7 +29,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 /// Parquet files are written to directories that DuckDB, ClickHouse, Spark and Trino understand
 /// (`db=…/rp=…/measurement=…/date=…`). Exporting to the same location again writes only the changed days.
 #[derive(Debug, Clone, Args)]
-pub struct Export {
+pub struct ExportCommand {
     /// Database to export
     #[arg(long, visible_alias = "db")]
     database: String,
@@ -75,17 +75,17 @@ pub struct Export {
 }
 
 #[must_use]
-pub fn run(export: &Export, config: Option<&Path>) -> ExitCode {
-    let written = match &export.to {
-        Some(place) => parquet::write(export, place, config),
-        None => write(export),
+pub fn run(command: &ExportCommand, config: Option<&Path>) -> ExitCode {
+    let result = match &command.to {
+        Some(location) => parquet::write(command, location, config),
+        None => write_line_protocol(command),
     };
-    ended(written)
+    report_outcome(result)
 }
 
-impl Export {
+impl ExportCommand {
     /// The path of the request for the selection.
-    fn request(&self) -> String {
+    fn request_path(&self) -> String {
         let mut path = format!("/api/v1/export?db={}", encode_parameter(&self.database));
         for (name, value) in [
             ("rp", &self.retention),
@@ -101,37 +101,37 @@ impl Export {
     }
 }
 
-fn write(export: &Export) -> Result<(), Failed> {
-    let mut out: Box<dyn Write> = match export.out.to_str() {
+fn write_line_protocol(command: &ExportCommand) -> Result<(), CommandError> {
+    let mut out: Box<dyn Write> = match command.out.to_str() {
         Some("-") => Box::new(io::stdout().lock()),
-        _ => Box::new(NewFile {
-            path: export.out.clone(),
+        _ => Box::new(LazyFile {
+            path: command.out.clone(),
             file: None,
         }),
     };
-    let left_out = match export.compress {
+    let omission_notice = match command.compress {
         true => {
-            let mut packed = GzEncoder::new(out, Compression::fast());
-            let left_out = receive(export, &mut packed)?;
-            out = packed.finish()?;
-            left_out
+            let mut encoder = GzEncoder::new(out, Compression::fast());
+            let omission_notice = download_lines(command, &mut encoder)?;
+            out = encoder.finish()?;
+            omission_notice
         }
-        false => receive(export, &mut out)?,
+        false => download_lines(command, &mut out)?,
     };
     out.flush()?;
-    match left_out {
-        Some(told) => Err(Partly(told).into()),
+    match omission_notice {
+        Some(message) => Err(PartialFailure(message).into()),
         None => Ok(()),
     }
 }
 
 /// A file that is created on the first write. If the command is interrupted earlier, an existing file survives.
-struct NewFile {
+struct LazyFile {
     path: PathBuf,
     file: Option<BufWriter<File>>,
 }
 
-impl NewFile {
+impl LazyFile {
     fn file(&mut self) -> io::Result<&mut BufWriter<File>> {
         if self.file.is_none() {
             self.file = Some(BufWriter::new(File::create(&self.path)?));
@@ -142,7 +142,7 @@ impl NewFile {
     }
 }
 
-impl Write for NewFile {
+impl Write for LazyFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.file()?.write(bytes)
     }
@@ -154,40 +154,43 @@ impl Write for NewFile {
 }
 
 /// Writes lines as they arrive. Returns the node's message about points that it left out.
-fn receive(export: &Export, out: &mut dyn Write) -> Result<Option<String>, Failed> {
-    let mut path = export.request();
-    if export.lponly {
+fn download_lines(
+    command: &ExportCommand,
+    out: &mut dyn Write,
+) -> Result<Option<String>, CommandError> {
+    let mut path = command.request_path();
+    if command.lponly {
         path.push_str("&lponly=true");
     }
-    let mut session = export.connection.session()?;
-    let reply = session.send(Method::GET, &path, "", Bytes::new(), LIMIT)?;
-    let body = session.accepted(reply)?;
-    let mut end: Vec<u8> = Vec::new();
-    let mut progress = Progress::new(None);
-    let mut is_enough = false;
-    let read = session.read(body, &mut |bytes| {
+    let mut session = command.connection.session()?;
+    let response = session.send(Method::GET, &path, "", Bytes::new(), EXPORT_TIMEOUT)?;
+    let body = session.check_status(response)?;
+    let mut tail: Vec<u8> = Vec::new();
+    let mut progress = ProgressDisplay::new(None);
+    let mut is_pipe_closed = false;
+    let read_result = session.read_body(body, &mut |bytes| {
         progress.add(bytes.len() as u64);
-        end.extend_from_slice(&bytes[bytes.len().saturating_sub(1024)..]);
-        let excess = end.len().saturating_sub(2048);
-        end.drain(..excess);
+        tail.extend_from_slice(&bytes[bytes.len().saturating_sub(1024)..]);
+        let excess = tail.len().saturating_sub(2048);
+        tail.drain(..excess);
         let written = out.write_all(bytes);
         // Ends the export without an error when the reader is gone, for instance `head`.
-        is_enough = written
+        is_pipe_closed = written
             .as_ref()
             .is_err_and(|error| error.kind() == ErrorKind::BrokenPipe);
         written
     });
-    if is_enough {
+    if is_pipe_closed {
         return Ok(None);
     }
-    read?;
-    let end = String::from_utf8_lossy(&end);
-    let note = |begin: &str| {
-        let line = end.lines().find(|line| line.starts_with(begin))?;
+    read_result?;
+    let tail = String::from_utf8_lossy(&tail);
+    let find_notice = |prefix: &str| {
+        let line = tail.lines().find(|line| line.starts_with(prefix))?;
         Some(line.to_string())
     };
-    match note(BROKEN_OFF) {
-        Some(broken) => Err(broken.into()),
-        None => Ok(note(LEFT_OUT)),
+    match find_notice(INCOMPLETE_MARKER) {
+        Some(message) => Err(message.into()),
+        None => Ok(find_notice(SKIPPED_MARKER)),
     }
 }

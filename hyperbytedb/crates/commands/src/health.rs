@@ -6,17 +6,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::Args;
 use client::connection::{Connection, ConnectionError};
-use client::output::{ended, print};
+use client::output::{print, report_outcome};
 use client::server_url::parse_database_url;
 use config::Config;
 use hyper::Method;
 use url::Url;
 
-const LIMIT: Duration = Duration::from_secs(4);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Check the health of the configured node
 #[derive(Debug, Clone, Args)]
-pub struct Health {
+pub struct HealthCommand {
     /// Only check that the node responds to requests
     #[arg(long)]
     ready: bool,
@@ -29,13 +29,13 @@ pub struct Health {
 }
 
 #[must_use]
-pub fn run(health: &Health, config: &Config) -> ExitCode {
-    ended(ask(health, config).map(|text| print(&format!("{text}\n"))))
+pub fn run(command: &HealthCommand, config: &Config) -> ExitCode {
+    report_outcome(check_health(command, config).map(|text| print(&format!("{text}\n"))))
 }
 
 /// The address of the configured node, and its certificate, which a client on this machine can trust.
 #[must_use]
-pub fn address_of(config: &Config) -> (String, Option<String>) {
+pub fn local_endpoint(config: &Config) -> (String, Option<String>) {
     let server = &config.server;
     // A listener on all addresses also listens on this one.
     let host = match server.bind_address.as_str() {
@@ -51,21 +51,21 @@ pub fn address_of(config: &Config) -> (String, Option<String>) {
     (format!("{scheme}://{host}:{}", server.port), certificate)
 }
 
-fn ask(health: &Health, config: &Config) -> Result<String, ConnectionError> {
-    let (url, certificate) = match &health.url {
-        Some(url) => (url.to_string(), health.ca.clone()),
-        None => address_of(config),
+fn check_health(command: &HealthCommand, config: &Config) -> Result<String, ConnectionError> {
+    let (url, certificate) = match &command.url {
+        Some(url) => (url.to_string(), command.ca.clone()),
+        None => local_endpoint(config),
     };
-    let mut session = Connection::to(&url, certificate)?.session()?;
-    let path = match health.ready {
+    let mut session = Connection::from_url(&url, certificate)?.session()?;
+    let path = match command.ready {
         true => "/ready",
         false => "/health",
     };
-    let reply = session.send(Method::GET, path, "", Bytes::new(), LIMIT)?;
-    let status = reply.status;
-    let answer = String::from_utf8_lossy(&session.read_whole(reply.body)?).into_owned();
+    let response = session.send(Method::GET, path, "", Bytes::new(), REQUEST_TIMEOUT)?;
+    let status = response.status;
+    let body = String::from_utf8_lossy(&session.read_to_end(response.body)?).into_owned();
     match status {
-        200 => Ok(answer),
-        _ => Err(ConnectionError::Refused(answer)),
+        200 => Ok(body),
+        _ => Err(ConnectionError::Rejected(body)),
     }
 }

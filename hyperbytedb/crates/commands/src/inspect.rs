@@ -1,37 +1,39 @@
 //! `hyperbytedb inspect`: examines the files on disk, of a running node or of a copy, without changing them.
 
-mod mirrored;
+mod s3_mirror;
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use client::output::{Failed, bytes, count, fail, print, print_json, time};
+use client::output::{
+    CommandError, fail, format_bytes, format_count, format_time, print, print_json,
+};
 use config::Config;
 use influxql::format_duration;
 use serde::Serialize;
 use storage::inspect::{
-    CatalogReport, DatabaseReport, FileReport, Inspector, Orphans, PolicyReport, Verdict, Verified,
-    WalReport, inspect_file,
+    CatalogReport, DatabaseReport, FileReport, FileVerdict, FileVerification, Inspector,
+    OrphanReport, PolicyReport, WalReport, inspect_file,
 };
 use storage::{EngineConfig, MeasurementScope, SeriesPredicate, StorageError};
 
 /// The number of series of a file that are printed as text.
-const SERIES_PRINTED: usize = 20;
+const MAX_PRINTED_SERIES: usize = 20;
 
 /// Inspect the files of a running node, or of a copy
 #[derive(Debug, Clone, Args)]
-pub struct Inspect {
+pub struct InspectCommand {
     #[command(subcommand)]
-    what: What,
+    what: InspectSubcommand,
     /// Print JSON
     #[arg(long, global = true)]
     json: bool,
 }
 
 #[derive(Debug, Clone, Subcommand)]
-enum What {
+enum InspectSubcommand {
     /// Print the decoded entries of the WAL
     Wal,
     /// Show databases, retention, deletes, and the files that still contain deleted points
@@ -51,102 +53,110 @@ enum What {
 }
 
 /// A temporary directory that is removed on drop.
-struct Scratch(PathBuf);
+struct ScratchDir(PathBuf);
 
-impl Scratch {
+impl ScratchDir {
     fn new() -> Self {
         let name = format!("hyperbytedb-inspect-{}", std::process::id());
         Self(std::env::temp_dir().join(name))
     }
 }
 
-impl Drop for Scratch {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         // Leftovers are harmless.
-        let _gone = std::fs::remove_dir_all(&self.0);
+        let _ignored = std::fs::remove_dir_all(&self.0);
     }
 }
 
 /// Runs the command. Fails if anything is corrupt or missing.
-pub fn run(inspect: &Inspect, config: &Config) -> ExitCode {
-    let scratch = Scratch::new();
-    let looked = match inspect.what {
-        What::Bucket { read } => mirrored::look(config, read).map(|report| {
-            show(inspect, &report, mirrored::Report::text);
-            report.is_whole()
-        }),
-        _ => look(inspect, &config.engine(), &scratch.0).map_err(Failed::from),
+pub fn run(command: &InspectCommand, config: &Config) -> ExitCode {
+    let scratch = ScratchDir::new();
+    let result = match command.what {
+        InspectSubcommand::Bucket { read } => {
+            s3_mirror::inspect_bucket(config, read).map(|report| {
+                print_report(command, &report, s3_mirror::BucketReport::to_text);
+                report.is_intact()
+            })
+        }
+        _ => inspect_local(command, &config.engine(), &scratch.0).map_err(CommandError::from),
     };
-    match looked {
+    match result {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => fail(&error),
     }
 }
 
-fn look(inspect: &Inspect, config: &EngineConfig, scratch: &Path) -> Result<bool, StorageError> {
+fn inspect_local(
+    command: &InspectCommand,
+    config: &EngineConfig,
+    scratch: &Path,
+) -> Result<bool, StorageError> {
     let open = || Inspector::open(config, scratch);
-    Ok(match &inspect.what {
-        What::Parquet { file } => {
-            show(inspect, &inspect_file(file)?, file_text);
+    Ok(match &command.what {
+        InspectSubcommand::Parquet { file } => {
+            print_report(command, &inspect_file(file)?, format_file);
             true
         }
-        What::Wal => {
+        InspectSubcommand::Wal => {
             let wal = open()?.wal()?;
-            show(inspect, &wal, wal_text);
-            wal.damaged.is_empty()
+            print_report(command, &wal, format_wal);
+            wal.corrupt_entries.is_empty()
         }
-        What::Catalog => {
-            show(inspect, &open()?.catalog()?, catalog_text);
+        InspectSubcommand::Catalog => {
+            print_report(command, &open()?.catalog()?, format_catalog);
             true
         }
-        What::Orphans => {
+        InspectSubcommand::Orphans => {
             let orphans = open()?.orphans()?;
-            show(inspect, &orphans, orphans_text);
+            print_report(command, &orphans, format_orphans);
             orphans.missing.is_empty()
         }
-        What::Verify => verify(inspect, &open()?)?,
+        InspectSubcommand::Verify => verify(command, &open()?)?,
         // The bucket is not on this disk.
-        What::Bucket { .. } => true,
+        InspectSubcommand::Bucket { .. } => true,
     })
 }
 
-fn show<T: Serialize>(inspect: &Inspect, report: &T, text: fn(&T) -> String) {
-    match inspect.json {
+fn print_report<T: Serialize>(command: &InspectCommand, report: &T, format: fn(&T) -> String) {
+    match command.json {
         true => print_json(report),
-        false => print(&text(report)),
+        false => print(&format(report)),
     }
 }
 
-fn verify(inspect: &Inspect, inspector: &Inspector) -> Result<bool, StorageError> {
-    let (mut files, mut read, mut wrong) = (0_u64, 0, Vec::new());
-    inspector.verify(&mut |verified: Verified| {
+fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<bool, StorageError> {
+    let (mut files, mut bytes_read, mut bad_files) = (0_u64, 0, Vec::new());
+    inspector.verify(&mut |verified: FileVerification| {
         files += 1;
-        read += verified.bytes;
+        bytes_read += verified.bytes;
         let problem = match &verified.verdict {
-            Verdict::Good | Verdict::Readable => return true,
-            Verdict::Damaged { message } => message.as_str(),
-            Verdict::Missing => "missing",
+            FileVerdict::Good | FileVerdict::Readable => return true,
+            FileVerdict::Corrupt { message } => message.as_str(),
+            FileVerdict::Missing => "missing",
         };
-        if !inspect.json {
+        if !command.json {
             // Printed immediately, because reading everything may take hours.
             print(&format!("{}: {problem}\n", verified.path));
         }
-        wrong.push(verified);
+        bad_files.push(verified);
         true
     })?;
-    let is_well = wrong.is_empty();
-    if inspect.json {
-        print_json(&serde_json::json!({ "files": files, "bytes": read, "damaged": wrong }));
+    let is_intact = bad_files.is_empty();
+    if command.json {
+        print_json(
+            &serde_json::json!({ "files": files, "bytes": bytes_read, "damaged": bad_files }),
+        );
     } else {
-        let damaged = wrong.len();
+        let bad_count = bad_files.len();
         print(&format!(
-            "{}, {}, {damaged} corrupt or missing\n",
-            count(files, "file"),
-            bytes(read)
+            "{}, {}, {bad_count} corrupt or missing\n",
+            format_count(files, "file"),
+            format_bytes(bytes_read)
         ));
     }
-    Ok(is_well)
+    Ok(is_intact)
 }
 
 /// Writing to a string cannot fail.
@@ -154,14 +164,14 @@ macro_rules! line {
     ($text:expr, $($part:tt)*) => {{ let _written = writeln!($text, $($part)*); }};
 }
 
-fn wal_text(wal: &WalReport) -> String {
+fn format_wal(wal: &WalReport) -> String {
     let mut text = String::new();
     line!(
         text,
         "WAL {}: {} entries, {}",
         wal.log_id,
         wal.entries,
-        bytes(wal.bytes)
+        format_bytes(wal.bytes)
     );
     if let (Some(first), Some(last)) = (wal.first, wal.last) {
         line!(
@@ -175,24 +185,24 @@ fn wal_text(wal: &WalReport) -> String {
         "{} entries are not flushed yet",
         wal.unflushed_entries
     );
-    for written in &wal.written_to {
-        let (database, policy) = (&written.database, &written.policy);
-        let size = bytes(written.bytes);
+    for target in &wal.written_to {
+        let (database, policy) = (&target.database, &target.policy);
+        let size = format_bytes(target.bytes);
         line!(
             text,
             "  {database}.{policy}: {} entries, {} rows, {size}, {} from other nodes",
-            written.entries,
-            written.rows,
-            written.of_others
+            target.entries,
+            target.rows,
+            target.replicated_entries
         );
     }
-    for (sequence, message) in &wal.damaged {
+    for (sequence, message) in &wal.corrupt_entries {
         line!(text, "entry {sequence} is corrupt: {message}");
     }
     text
 }
 
-fn catalog_text(catalog: &CatalogReport) -> String {
+fn format_catalog(catalog: &CatalogReport) -> String {
     let mut text = String::new();
     line!(
         text,
@@ -203,37 +213,39 @@ fn catalog_text(catalog: &CatalogReport) -> String {
     for database in &catalog.databases {
         line!(text, "\ndatabase {}", database.name);
         for policy in &database.policies {
-            policy_text(policy, &mut text);
+            format_policy(policy, &mut text);
         }
-        deletes_text(database, &mut text);
+        format_tombstones(database, &mut text);
         for query in &database.continuous_queries {
-            let last = query.last_run_ns.map_or_else(|| "never".to_string(), time);
+            let last = query
+                .last_run_ns
+                .map_or_else(|| "never".to_string(), format_time);
             line!(text, "  continuous query {}: last run {last}", query.name);
         }
     }
     if !catalog.garbage.is_empty() {
-        let garbage = count(catalog.garbage.len() as u64, "file");
+        let garbage = format_count(catalog.garbage.len() as u64, "file");
         line!(text, "\n{garbage} to be removed from the disk");
     }
     text
 }
 
-fn policy_text(policy: &PolicyReport, text: &mut String) {
-    let kept = match policy.duration_ns {
+fn format_policy(policy: &PolicyReport, text: &mut String) {
+    let retention = match policy.duration_ns {
         0 => "for ever".to_string(),
         duration => format_duration(duration),
     };
     let usage = &policy.usage;
     line!(
         text,
-        "  policy {}{}, kept {kept}: {}, {}, {}",
+        "  policy {}{}, kept {retention}: {}, {}, {}",
         policy.name,
         if policy.is_default { " (default)" } else { "" },
-        count(usage.files, "file"),
-        bytes(usage.bytes),
-        count(usage.rows, "row")
+        format_count(usage.files, "file"),
+        format_bytes(usage.bytes),
+        format_count(usage.rows, "row")
     );
-    for (count, what) in [
+    for (size, label) in [
         (usage.expired_bytes, "past the retention period"),
         (usage.expiring_bytes, "that expire within a day"),
         (
@@ -241,8 +253,8 @@ fn policy_text(policy: &PolicyReport, text: &mut String) {
             "in files that may contain deleted points",
         ),
     ] {
-        if count > 0 {
-            line!(text, "    {} {what}", bytes(count));
+        if size > 0 {
+            line!(text, "    {} {label}", format_bytes(size));
         }
     }
     for measurement in &policy.measurements {
@@ -254,26 +266,28 @@ fn policy_text(policy: &PolicyReport, text: &mut String) {
             measurement.columns
         );
         for slot in &measurement.slots {
-            let expires = slot.expires_ns.map(|at| format!(", expires {}", time(at)));
+            let expires = slot
+                .expires_ns
+                .map(|expires_ns| format!(", expires {}", format_time(expires_ns)));
             line!(
                 text,
                 "      {} to {}: {}, {}, {}{}",
-                time(slot.from_ns),
-                time(slot.to_ns),
-                count(slot.files, "file"),
-                bytes(slot.bytes),
-                count(slot.rows, "row"),
+                format_time(slot.from_ns),
+                format_time(slot.to_ns),
+                format_count(slot.files, "file"),
+                format_bytes(slot.bytes),
+                format_count(slot.rows, "row"),
                 expires.unwrap_or_default()
             );
         }
     }
 }
 
-fn deletes_text(database: &DatabaseReport, text: &mut String) {
-    for delete in &database.tombstones {
-        let created = i64::try_from(delete.created_ms).unwrap_or(i64::MAX / 1_000_000);
-        let policy = delete.policy.as_deref().unwrap_or("all policies");
-        let measurements = match &delete.measurements {
+fn format_tombstones(database: &DatabaseReport, text: &mut String) {
+    for tombstone in &database.tombstones {
+        let created = i64::try_from(tombstone.created_ms).unwrap_or(i64::MAX / 1_000_000);
+        let policy = tombstone.policy.as_deref().unwrap_or("all policies");
+        let measurements = match &tombstone.measurements {
             MeasurementScope::All => "everything".to_string(),
             MeasurementScope::One(name) => name.clone(),
             MeasurementScope::Match(pattern) => format!("/{pattern}/"),
@@ -281,57 +295,58 @@ fn deletes_text(database: &DatabaseReport, text: &mut String) {
                 format!("{} of {name}", fields.join(", "))
             }
         };
-        let series = match &delete.series {
+        let series = match &tombstone.series {
             SeriesPredicate::All => "",
             _ => ", some series",
         };
         line!(
             text,
             "  delete at {}: {measurements} in {policy}{series}, {} to {}; {} ({}) may still contain deleted points",
-            time(created.saturating_mul(1_000_000)),
-            time(delete.min_time),
-            time(delete.max_time),
-            count(delete.files, "file"),
-            bytes(delete.bytes)
+            format_time(created.saturating_mul(1_000_000)),
+            format_time(tombstone.min_time),
+            format_time(tombstone.max_time),
+            format_count(tombstone.files, "file"),
+            format_bytes(tombstone.bytes)
         );
     }
 }
 
-fn file_text(file: &FileReport) -> String {
+fn format_file(file: &FileReport) -> String {
     let mut text = String::new();
     line!(
         text,
         "{}, {} rows in {} row groups, {} to {}",
-        bytes(file.bytes),
+        format_bytes(file.bytes),
         file.rows,
         file.row_groups,
-        time(file.min_time),
-        time(file.max_time)
+        format_time(file.min_time),
+        format_time(file.max_time)
     );
     for column in &file.columns {
         let encodings = column.encodings.join(", ");
-        let (packed, plain) = (bytes(column.bytes), bytes(column.plain_bytes));
+        let (compressed, uncompressed) =
+            (format_bytes(column.bytes), format_bytes(column.plain_bytes));
         line!(
             text,
-            "  {}: {packed} ({plain} uncompressed), {encodings}, {}",
+            "  {}: {compressed} ({uncompressed} uncompressed), {encodings}, {}",
             column.name,
             column.compression
         );
     }
     line!(text, "{} series", file.series);
-    for series in file.first_series.iter().take(SERIES_PRINTED) {
+    for series in file.first_series.iter().take(MAX_PRINTED_SERIES) {
         let tags = series
             .tags
             .iter()
             .map(|(key, value)| format!("{key}={value}"));
         let tags = tags.collect::<Vec<_>>().join(",");
-        let (from, to) = (time(series.min_time), time(series.max_time));
+        let (from, to) = (format_time(series.min_time), format_time(series.max_time));
         line!(text, "  {{{tags}}}: {} rows, {from} to {to}", series.rows);
     }
     text
 }
 
-fn orphans_text(orphans: &Orphans) -> String {
+fn format_orphans(orphans: &OrphanReport) -> String {
     let mut text = String::new();
     for path in &orphans.missing {
         line!(text, "missing: {path}");
@@ -339,7 +354,7 @@ fn orphans_text(orphans: &Orphans) -> String {
     for path in &orphans.orphans {
         line!(text, "orphan: {path}");
     }
-    for path in &orphans.aside {
+    for path in &orphans.renamed {
         line!(text, "set aside: {path}");
     }
     line!(
@@ -347,9 +362,9 @@ fn orphans_text(orphans: &Orphans) -> String {
         "missing: {}; not in the catalog: {} ({}); set aside for three days: {}; too recent to classify: {}",
         orphans.missing.len(),
         orphans.orphans.len(),
-        bytes(orphans.bytes),
-        orphans.aside.len(),
-        orphans.young.len()
+        format_bytes(orphans.bytes),
+        orphans.renamed.len(),
+        orphans.recent.len()
     );
     text
 }

@@ -6,24 +6,26 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use client::connection::{Connection, ConnectionError, encode_parameter};
-use client::output::{aligned, cut, ended, fail, on_a_line, print, print_drawn, word};
+use client::output::{
+    escape_line, fail, format_table, format_value, print, print_raw, report_outcome, truncate_lines,
+};
 use console::Term;
 use file_formats::csv::format_series;
 use influxql::ast::Statement;
 use influxql::parse_query;
 use serde_json::Value;
 
-use super::chart::{LINES_MAX, Line, draw};
+use super::chart::{ChartLine, MAX_CHART_LINES, draw};
 
 /// A query may run for a long time, and its response starts with the first result.
-const LIMIT: Duration = Duration::from_secs(3600);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The characters that make a spreadsheet treat a text as a formula.
-const FORMULA: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
+const FORMULA_PREFIXES: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
 
 /// Run InfluxQL statements and print their results
 #[derive(Debug, Clone, Args)]
-pub struct Query {
+pub struct QueryCommand {
     /// Statements to run (default: read from standard input)
     text: Option<String>,
     /// Database to query
@@ -37,13 +39,13 @@ pub struct Query {
     epoch: Option<String>,
     /// Output format (default: `table` on a terminal, `csv` otherwise)
     #[arg(long)]
-    output: Option<Output>,
+    output: Option<OutputFormat>,
     #[command(flatten)]
     connection: Connection,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Output {
+enum OutputFormat {
     /// Aligned columns
     Table,
     /// The node's response
@@ -58,61 +60,63 @@ enum Output {
 
 /// Runs the command. Fails if a statement fails.
 #[must_use]
-pub fn run(query: &Query) -> ExitCode {
-    match ask(query) {
+pub fn run(command: &QueryCommand) -> ExitCode {
+    match execute(command) {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some(error)) => fail(&error),
-        Err(error) => ended(Err::<(), _>(error)),
+        Err(error) => report_outcome(Err::<(), _>(error)),
     }
 }
 
 /// Prints the response. Returns the error of a statement, if there is one.
-fn ask(query: &Query) -> Result<Option<String>, ConnectionError> {
-    let text = match &query.text {
+fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
+    let text = match &command.text {
         Some(text) => text.clone(),
         None => {
             let mut text = String::new();
             let read = io::stdin().read_to_string(&mut text);
-            read.map_err(|error| ConnectionError::Refused(error.to_string()))?;
+            read.map_err(|error| ConnectionError::Rejected(error.to_string()))?;
             text
         }
     };
-    if query.policy.is_some() {
-        check_policy_applies(&text).map_err(ConnectionError::Refused)?;
+    if command.policy.is_some() {
+        check_policy_applies(&text).map_err(ConnectionError::Rejected)?;
     }
     let mut form = format!("q={}", encode_parameter(&text));
-    let epoch = match query.output {
-        Some(Output::Chart) => &Some("ms".to_string()),
-        _ => &query.epoch,
+    let epoch = match command.output {
+        Some(OutputFormat::Chart) => &Some("ms".to_string()),
+        _ => &command.epoch,
     };
     for (name, value) in [
-        ("db", &query.database),
-        ("rp", &query.policy),
+        ("db", &command.database),
+        ("rp", &command.policy),
         ("epoch", epoch),
     ] {
         if let Some(value) = value {
             form.push_str(&format!("&{name}={}", encode_parameter(value)));
         }
     }
-    let answer = query.connection.session()?.query(form, LIMIT)?;
-    let document: Value = serde_json::from_slice(&answer).unwrap_or_default();
-    let output = query.output.unwrap_or(match io::stdout().is_terminal() {
-        true => Output::Table,
-        false => Output::Csv,
+    let response = command.connection.session()?.query(form, QUERY_TIMEOUT)?;
+    let document: Value = serde_json::from_slice(&response).unwrap_or_default();
+    let output = command.output.unwrap_or(match io::stdout().is_terminal() {
+        true => OutputFormat::Table,
+        false => OutputFormat::Csv,
     });
     match output {
-        Output::Json => print(&String::from_utf8_lossy(&answer)),
-        Output::Chart => {
+        OutputFormat::Json => print(&String::from_utf8_lossy(&response)),
+        OutputFormat::Chart => {
             let terminal = Term::stdout();
             let (height, width) = terminal.size_checked().unwrap_or((24, 80));
             let size = (width, height.saturating_sub(2).clamp(8, 30));
-            print_drawn(&draw(&lines_of(&document), size, terminal.is_term()));
+            print_raw(&draw(&chart_lines(&document), size, terminal.is_term()));
         }
         _ => {
-            let text = text_of(&document, output);
+            let text = format_results(&document, output);
             // A pipe gets the full text.
             print(&match Term::stdout().size_checked() {
-                Some((_, width)) if output == Output::Table => cut(&text, width.into()),
+                Some((_, width)) if output == OutputFormat::Table => {
+                    truncate_lines(&text, width.into())
+                }
                 _ => text,
             });
         }
@@ -152,70 +156,72 @@ fn check_policy_applies(text: &str) -> Result<(), String> {
 }
 
 /// The chart lines for the first numeric columns.
-fn lines_of(document: &Value) -> Vec<Line> {
+fn chart_lines(document: &Value) -> Vec<ChartLine> {
     let results = document["results"].as_array().into_iter().flatten();
     let series = results.flat_map(|result| result["series"].as_array().into_iter().flatten());
     let lines = series.flat_map(|series| {
         let columns = series["columns"].as_array().into_iter().flatten();
         let tags = series["tags"].as_object().into_iter().flatten();
-        let tags: Vec<String> = tags.map(|(_, value)| word(value)).collect();
-        columns.enumerate().skip(1).map(move |(at, column)| {
+        let tags: Vec<String> = tags.map(|(_, value)| format_value(value)).collect();
+        columns.enumerate().skip(1).map(move |(index, column)| {
             let rows = series["values"].as_array().into_iter().flatten();
-            let points = rows.filter_map(|row| Some((row[0].as_f64()?, row[at].as_f64()?)));
-            Line {
-                name: on_a_line(&[&[word(column)], &tags[..]].concat().join(" ")).into(),
+            let points = rows.filter_map(|row| Some((row[0].as_f64()?, row[index].as_f64()?)));
+            ChartLine {
+                name: escape_line(&[&[format_value(column)], &tags[..]].concat().join(" ")).into(),
                 points: points.collect(),
             }
         })
     });
     lines
         .filter(|line| !line.points.is_empty())
-        .take(LINES_MAX)
+        .take(MAX_CHART_LINES)
         .collect()
 }
 
 /// Formats all series of all results.
-fn text_of(document: &Value, output: Output) -> String {
+fn format_results(document: &Value, output: OutputFormat) -> String {
     let mut text = String::new();
     let results = document["results"].as_array().into_iter().flatten();
     for series in results.flat_map(|result| result["series"].as_array().into_iter().flatten()) {
         let cell = |value: &Value| match (output, value) {
-            (Output::Spreadsheet, Value::String(text)) if text.starts_with(FORMULA) => {
-                csv(&format!("'{text}"))
+            (OutputFormat::Spreadsheet, Value::String(text))
+                if text.starts_with(FORMULA_PREFIXES) =>
+            {
+                quote_csv(&format!("'{text}"))
             }
             // Quotes tell these strings from null.
-            (Output::Csv, Value::String(text)) if text.is_empty() || text == "-" => {
+            (OutputFormat::Csv, Value::String(text)) if text.is_empty() || text == "-" => {
                 format!("\"{text}\"")
             }
-            (Output::Csv | Output::Spreadsheet, _) => csv(&word(value)),
-            _ => word(value),
+            (OutputFormat::Csv | OutputFormat::Spreadsheet, _) => quote_csv(&format_value(value)),
+            _ => format_value(value),
         };
         let cells = |row: &Value| -> Vec<String> {
             row.as_array().into_iter().flatten().map(cell).collect()
         };
-        let head = cells(&series["columns"]);
+        let header = cells(&series["columns"]);
         let rows = series["values"].as_array().into_iter().flatten().map(cells);
-        let rows: Vec<Vec<String>> = std::iter::once(head).chain(rows).collect();
+        let rows: Vec<Vec<String>> = std::iter::once(header).chain(rows).collect();
         let tags = series["tags"].as_object().into_iter().flatten();
         let tags: Vec<(String, String)> = tags
-            .map(|(key, value)| (key.clone(), word(value)))
+            .map(|(key, value)| (key.clone(), format_value(value)))
             .collect();
         match output {
-            Output::Table => {
+            OutputFormat::Table => {
                 let tags: Vec<String> = tags
                     .iter()
                     .map(|(key, value)| format!("{key}={value}"))
                     .collect();
-                let head = format!("{} {}", word(&series["name"]), tags.join(" "));
-                text.push_str(&on_a_line(&head));
+                let header = format!("{} {}", format_value(&series["name"]), tags.join(" "));
+                text.push_str(&escape_line(&header));
                 text.push('\n');
-                text.push_str(&aligned(&rows));
+                text.push_str(&format_table(&rows));
                 text.push('\n');
             }
             _ => {
                 text.push_str(&format!(
                     "# {}\n",
-                    format_series(&word(&series["name"]), &tags)
+                    format_series(&format_value(&series["name"]), &tags)
                 ));
                 for row in rows {
                     text.push_str(&format!("{}\n", row.join(",")));
@@ -226,7 +232,7 @@ fn text_of(document: &Value, output: Output) -> String {
     text
 }
 
-fn csv(cell: &str) -> String {
+fn quote_csv(cell: &str) -> String {
     match cell.contains(['"', ',', '\n', '\r']) {
         true => format!("\"{}\"", cell.replace('"', "\"\"")),
         false => cell.to_string(),
@@ -239,21 +245,21 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn results_are_tables_or_csv() {
+    fn results_format_as_table_or_csv() {
         let document = json!({ "results": [{ "series": [{ "name": "m", "tags": { "h": "a" },
             "columns": ["time", "v"], "values": [[1, 2.5], [22, null], [3, "a,b"]] }] }] });
         assert_eq!(
-            text_of(&document, Output::Table),
+            format_results(&document, OutputFormat::Table),
             "m h=a\ntime  v\n1     2.5\n22    -\n3     a,b\n\n"
         );
         assert_eq!(
-            text_of(&document, Output::Csv),
+            format_results(&document, OutputFormat::Csv),
             "# m,h=a\ntime,v\n1,2.5\n22,-\n3,\"a,b\"\n"
         );
         let formula = json!({ "results": [{ "series": [{ "name": "m", "columns": ["v", "w"],
             "values": [["=1+1", -1]] }] }] });
-        let text = text_of(&formula, Output::Spreadsheet);
+        let text = format_results(&formula, OutputFormat::Spreadsheet);
         assert_eq!(text, "# m,\nv,w\n'=1+1,-1\n");
-        assert!(text_of(&formula, Output::Csv).ends_with("\n=1+1,-1\n"));
+        assert!(format_results(&formula, OutputFormat::Csv).ends_with("\n=1+1,-1\n"));
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 /// A rate limit shared by several threads, measured from the start of the transfer.
 pub struct RateLimit {
-    began: Instant,
+    started_at: Instant,
     /// In MiB/s; 0 for no limit.
     mib_per_second: u64,
     bytes: AtomicU64,
@@ -17,7 +17,7 @@ impl RateLimit {
     #[must_use]
     pub fn new(mib_per_second: Option<u64>) -> Self {
         Self {
-            began: Instant::now(),
+            started_at: Instant::now(),
             mib_per_second: mib_per_second.unwrap_or(0),
             bytes: AtomicU64::new(0),
         }
@@ -29,7 +29,7 @@ impl RateLimit {
         if self.mib_per_second > 0 {
             let mib = bytes as f64 / f64::from(1 << 20);
             let due = Duration::from_secs_f64(mib / self.mib_per_second as f64);
-            thread::sleep(due.saturating_sub(self.began.elapsed()));
+            thread::sleep(due.saturating_sub(self.started_at.elapsed()));
         }
     }
 }
@@ -39,13 +39,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_take_their_time_however_they_come() {
-        let pace = RateLimit::new(Some(100));
+    fn rate_limit_is_shared_across_threads() {
+        let rate_limit = RateLimit::new(Some(100));
         thread::scope(|scope| {
             for _ in 0..4 {
-                scope.spawn(|| (0..5).for_each(|_| pace.wait(1 << 18)));
+                scope.spawn(|| (0..5).for_each(|_| rate_limit.wait(1 << 18)));
             }
         });
-        assert!(pace.began.elapsed() >= Duration::from_millis(50));
+        assert!(rate_limit.started_at.elapsed() >= Duration::from_millis(50));
     }
 }

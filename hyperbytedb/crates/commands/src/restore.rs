@@ -8,14 +8,17 @@ use std::sync::mpsc::{Receiver, sync_channel};
 
 use bytes::Bytes;
 use clap::Args;
-use client::connection::{Connection, Session};
-use client::output::{Failed, Partly, bytes, count, ended, print, time, warn};
-use client::progress::Progress;
+use client::connection::{Connection, HttpSession};
+use client::output::{
+    CommandError, PartialFailure, format_bytes, format_count, format_time, print, report_outcome,
+    warn,
+};
+use client::progress::ProgressDisplay;
 use config::Config;
 use config::MirrorSettings;
-use export_formats::{Asked, write_lines};
+use export_formats::{ExportRequest, write_lines};
 use hyper::{Method, StatusCode};
-use import::write_lines as bring_lines;
+use import::import_lines as bring_lines;
 use influxql::quote_ident;
 use mirror::{MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -25,20 +28,20 @@ use storage::{
 };
 use tempfile::TempDir;
 
-use super::backup::{key_of, names, read};
-use super::store::Store;
+use super::backup::{file_key, list_backup_names, read_manifest};
+use super::store::FileStore;
 
 /// The subdirectory of the data directory that holds the files of a backup until all have arrived.
-const COMING: &str = ".restoring";
+const STAGING_DIR: &str = ".restoring";
 /// The number of chunks of lines that may wait to be sent.
-const QUEUE: usize = 4;
+const QUEUE_CAPACITY: usize = 4;
 
 /// Restore a backup to an empty node, or one database to a running node.
 ///
 /// The node's directories must be empty. Start the node as usual afterwards. With `--database`, the database is
 /// written to the running node at `--url`, whose other databases stay as they are.
 #[derive(Debug, Clone, Args)]
-pub struct Restore {
+pub struct RestoreCommand {
     /// Backup location: a directory or `s3://BUCKET/PREFIX`
     #[arg(long)]
     from: String,
@@ -65,7 +68,7 @@ pub struct Restore {
 /// A catalog that is rebuilt from the data files and the WAL lacks users, the durations of retention policies, and
 /// deletes that had not been applied to the files yet.
 #[derive(Debug, Clone, Args)]
-pub struct Recover {
+pub struct RecoverCommand {
     /// Source to recover from
     #[arg(long, value_parser = ["files", "s3"])]
     from: String,
@@ -75,8 +78,8 @@ pub struct Recover {
 }
 
 /// The contents of a node's directories, except incoming files and lock files.
-fn held(config: &EngineConfig) -> io::Result<Vec<PathBuf>> {
-    let mut held = Vec::new();
+fn existing_entries(config: &EngineConfig) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
     for directory in [&config.data_dir, &config.wal_dir, &config.meta_dir] {
         let entries = match fs::read_dir(directory) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -84,28 +87,28 @@ fn held(config: &EngineConfig) -> io::Result<Vec<PathBuf>> {
         };
         for entry in entries {
             let path = entry?.path();
-            if !path.ends_with(COMING) && !path.ends_with(LOCK_FILE) {
-                held.push(path);
+            if !path.ends_with(STAGING_DIR) && !path.ends_with(LOCK_FILE) {
+                paths.push(path);
             }
         }
     }
-    Ok(held)
+    Ok(paths)
 }
 
 /// Fails if the directories of a node are not empty, unless `force` is set.
-fn check_room(config: &EngineConfig, force: bool) -> Result<(), Failed> {
-    match held(config)?.first().filter(|_| !force) {
+fn check_empty(config: &EngineConfig, force: bool) -> Result<(), CommandError> {
+    match existing_entries(config)?.first().filter(|_| !force) {
         None => Ok(()),
         Some(path) => {
-            let place = path.parent().unwrap_or(path).display();
-            Err(format!("{place} is not empty; use --force to delete its contents").into())
+            let directory = path.parent().unwrap_or(path).display();
+            Err(format!("{directory} is not empty; use --force to delete its contents").into())
         }
     }
 }
 
 /// Empties the directories of a node. The directories themselves stay, since they may be mount points.
-fn clear(config: &EngineConfig) -> io::Result<()> {
-    for path in held(config)? {
+fn clear_directories(config: &EngineConfig) -> io::Result<()> {
+    for path in existing_entries(config)? {
         let removed = match path.is_dir() {
             true => fs::remove_dir_all(path),
             false => fs::remove_file(path),
@@ -120,77 +123,77 @@ fn clear(config: &EngineConfig) -> io::Result<()> {
 }
 
 #[must_use]
-pub fn run(restore: &Restore, config: &Config) -> ExitCode {
-    ended(match &restore.database {
-        None => restore_node(restore, config),
-        Some(database) => restore_database(restore, database, config),
+pub fn run(command: &RestoreCommand, config: &Config) -> ExitCode {
+    report_outcome(match &command.database {
+        None => restore_node(command, config),
+        Some(database) => restore_database(command, database, config),
     })
 }
 
 /// The backup with the given name, or the newest one that contains the selection.
-fn chosen(
-    restore: &Restore,
-    store: &Store,
-    holds: impl Fn(&Manifest) -> bool,
-) -> Result<(String, Manifest), Failed> {
-    if let Some(name) = &restore.manifest {
-        return Ok((name.clone(), read(store, name)?));
+fn select_backup(
+    command: &RestoreCommand,
+    store: &FileStore,
+    is_candidate: impl Fn(&Manifest) -> bool,
+) -> Result<(String, Manifest), CommandError> {
+    if let Some(name) = &command.manifest {
+        return Ok((name.clone(), read_manifest(store, name)?));
     }
-    let mut found: Vec<(String, Manifest)> = Vec::new();
-    for name in names(store)?.into_iter().rev() {
-        let manifest = read(store, &name)?;
-        if holds(&manifest) {
-            found.push((name, manifest));
+    let mut candidates: Vec<(String, Manifest)> = Vec::new();
+    for name in list_backup_names(store)?.into_iter().rev() {
+        let manifest = read_manifest(store, &name)?;
+        if is_candidate(&manifest) {
+            candidates.push((name, manifest));
         }
     }
-    let node = |at: usize| found.get(at).map(|(_, one)| one.db_id);
-    if (1..found.len()).any(|at| node(at) != node(0)) {
-        let place = &restore.from;
+    let node_id = |index: usize| candidates.get(index).map(|(_, manifest)| manifest.db_id);
+    if (1..candidates.len()).any(|index| node_id(index) != node_id(0)) {
+        let location = &command.from;
         let message = format!(
-            "{place} has backups of several nodes: list them with `hyperbytedb backup list {place}` and choose \
+            "{location} has backups of several nodes: list them with `hyperbytedb backup list {location}` and choose \
              one with --manifest"
         );
         return Err(message.into());
     }
-    if !found.is_empty() {
-        return Ok(found.swap_remove(0));
+    if !candidates.is_empty() {
+        return Ok(candidates.swap_remove(0));
     }
-    let wanted = match &restore.database {
+    let description = match &command.database {
         None => "of a whole node".to_string(),
         Some(database) => format!("that contains the database {database}"),
     };
-    Err(format!("{} has no backup {wanted}", restore.from).into())
+    Err(format!("{} has no backup {description}", command.from).into())
 }
 
-fn restore_node(restore: &Restore, config: &Config) -> Result<(), Failed> {
-    let store = Store::open_with(&restore.from, config)?;
-    let (name, manifest) = chosen(restore, &store, |one| one.database.is_none())?;
+fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), CommandError> {
+    let store = FileStore::open_with_config(&command.from, config)?;
+    let (name, manifest) = select_backup(command, &store, |manifest| manifest.database.is_none())?;
     let (bucket, config) = (config.mirror(), config.engine());
-    let _no_node_runs = DirectoryLock::take(&config)?;
-    check_room(&config, restore.force)?;
+    let _lock = DirectoryLock::acquire(&config)?;
+    check_empty(&config, command.force)?;
     let predecessors = match &bucket {
-        Some(bucket) => check_bucket(bucket, &config, &manifest, restore.force)?,
+        Some(bucket) => check_bucket(bucket, &config, &manifest, command.force)?,
         None => None,
     };
     // Nothing of the node is removed before the whole backup has arrived intact.
-    let coming = config.data_dir.join(COMING);
-    if coming.exists() {
-        fs::remove_dir_all(&coming)?;
+    let staging_dir = config.data_dir.join(STAGING_DIR);
+    if staging_dir.exists() {
+        fs::remove_dir_all(&staging_dir)?;
     }
-    fs::create_dir_all(&coming)?;
-    fetch(&store, &manifest, &coming)?;
-    clear(&config)?;
-    for entry in fs::read_dir(&coming)? {
+    fs::create_dir_all(&staging_dir)?;
+    fetch_files(&store, &manifest, &staging_dir)?;
+    clear_directories(&config)?;
+    for entry in fs::read_dir(&staging_dir)? {
         let entry = entry?;
         fs::rename(entry.path(), config.data_dir.join(entry.file_name()))?;
     }
-    fs::remove_dir(coming)?;
+    fs::remove_dir(staging_dir)?;
     backup::restore(&config, &manifest)?;
     if let Some(predecessors) = predecessors {
         predecessors.write(&config.meta_dir)?;
         print("when the node starts, the restored state replaces the contents of its bucket\n");
     }
-    let files = count(manifest.files().count() as u64, "file");
+    let files = format_count(manifest.files().count() as u64, "file");
     print(&format!("{name}: {files}; start the node\n"));
     Ok(())
 }
@@ -202,7 +205,7 @@ fn check_bucket(
     config: &EngineConfig,
     manifest: &Manifest,
     force: bool,
-) -> Result<Option<Predecessors>, Failed> {
+) -> Result<Option<Predecessors>, CommandError> {
     let mut predecessors = Predecessors::default();
     if force {
         predecessors = Predecessors::read(&config.meta_dir)?;
@@ -213,12 +216,12 @@ fn check_bucket(
     }
     match tokio::runtime::Runtime::new()?.block_on(predecessors.check(bucket)) {
         Ok(()) => {}
-        Err(MirrorError::Taken { place }) if !force => {
+        Err(MirrorError::OwnedByOther { location }) if !force => {
             let advice =
                 "set another storage.s3.prefix, or use --force to replace them with the backup";
-            return Err(format!("{place} holds the files of a node: {advice}").into());
+            return Err(format!("{location} holds the files of a node: {advice}").into());
         }
-        Err(error) if error.is_final() => return Err(error.into()),
+        Err(error) if error.is_permanent() => return Err(error.into()),
         // A restore must be possible while the bucket is down.
         Err(error) => warn(&format!(
             "the node will check its bucket when it starts: {error}"
@@ -228,15 +231,23 @@ fn check_bucket(
 }
 
 /// Copies the files of a backup into a directory.
-fn fetch(store: &Store, manifest: &Manifest, directory: &Path) -> Result<(), Failed> {
-    let mut progress = Progress::new(Some(manifest.files().map(|file| file.bytes).sum()));
+fn fetch_files(
+    store: &FileStore,
+    manifest: &Manifest,
+    directory: &Path,
+) -> Result<(), CommandError> {
+    let mut progress = ProgressDisplay::new(Some(manifest.files().map(|file| file.bytes).sum()));
     for file in manifest.files() {
-        let to = directory.join(&file.path);
-        fs::create_dir_all(to.parent().ok_or("file path has no parent directory")?)?;
-        let fetched = store.fetch(&key_of(manifest, file), &to);
-        fetched.map_err(|error| format!("{}: {error}", file.path))?;
-        if let Some(damage) = verify_copy(directory, file)? {
-            return Err(format!("{}: {damage}", file.path).into());
+        let destination = directory.join(&file.path);
+        fs::create_dir_all(
+            destination
+                .parent()
+                .ok_or("file path has no parent directory")?,
+        )?;
+        let result = store.fetch(&file_key(manifest, file), &destination);
+        result.map_err(|error| format!("{}: {error}", file.path))?;
+        if let Some(corruption) = verify_copy(directory, file)? {
+            return Err(format!("{}: {corruption}", file.path).into());
         }
         progress.add(file.bytes);
     }
@@ -245,38 +256,47 @@ fn fetch(store: &Store, manifest: &Manifest, directory: &Path) -> Result<(), Fai
 
 /// Writes a database from a backup to a running node like any other client, so that it also reaches the other nodes of
 /// a cluster.
-fn restore_database(restore: &Restore, database: &str, config: &Config) -> Result<(), Failed> {
-    let store = Store::open_with(&restore.from, config)?;
-    let has_it = |one: &Manifest| one.databases.iter().any(|own| own.name == database);
-    let (_, mut manifest) = chosen(restore, &store, has_it)?;
-    let name = restore.name.as_deref().unwrap_or(database);
-    let grants = grants_of(&manifest, database, name);
-    keep_one(&mut manifest, database, name);
-    let Some(found) = manifest.databases.first().cloned() else {
+fn restore_database(
+    command: &RestoreCommand,
+    database: &str,
+    config: &Config,
+) -> Result<(), CommandError> {
+    let store = FileStore::open_with_config(&command.from, config)?;
+    let has_database = |manifest: &Manifest| {
+        manifest
+            .databases
+            .iter()
+            .any(|entry| entry.name == database)
+    };
+    let (_, mut manifest) = select_backup(command, &store, has_database)?;
+    let name = command.name.as_deref().unwrap_or(database);
+    let grants = grant_statements(&manifest, database, name);
+    retain_database(&mut manifest, database, name);
+    let Some(source_database) = manifest.databases.first().cloned() else {
         return Err(format!("the backup has no database {database}").into());
     };
-    let mut session = restore.connection.session()?;
-    check_free(&mut session, name)?;
+    let mut session = command.connection.session()?;
+    check_name_available(&mut session, name)?;
     // On the same file system as the backup, files can be linked instead of copied.
     let scratch = match &store {
-        Store::Directory(root) => TempDir::new_in(root)?,
-        Store::Bucket(_) => TempDir::new()?,
+        FileStore::Directory(root) => TempDir::new_in(root)?,
+        FileStore::Bucket(_) => TempDir::new()?,
     };
     let engine = EngineConfig::in_directory(scratch.path());
     fs::create_dir_all(&engine.data_dir)?;
-    fetch(&store, &manifest, &engine.data_dir)?;
+    fetch_files(&store, &manifest, &engine.data_dir)?;
     backup::restore(&engine, &manifest)?;
     let engine = Engine::open(engine)?;
-    let refused = copy_lines(&engine, name, &restore.connection)?;
-    for query in &found.continuous_queries {
-        match restore.name {
+    let rejected_count = copy_lines(&engine, name, &command.connection)?;
+    for query in &source_database.continuous_queries {
+        match command.name {
             None => import::execute(&mut session, &query.text)?,
             // The text of the query contains the old database name.
             Some(_) => warn(&format!("not restored: {}", query.text)),
         }
     }
-    for (stored, types) in &found.declared_types {
-        let measurement = found.measurement_names.current(stored);
+    for (stored, types) in &source_database.declared_types {
+        let measurement = source_database.measurement_names.current(stored);
         for (field, DeclaredType(declared)) in types {
             warn(&format!(
                 "field {field:?} of {measurement:?} was restored with its values converted to {declared}, as queries \
@@ -287,20 +307,26 @@ fn restore_database(restore: &Restore, database: &str, config: &Config) -> Resul
     for grant in grants {
         warn(&format!("not restored: {grant}"));
     }
-    match refused {
+    match rejected_count {
         0 => Ok(()),
-        refused => {
-            let told = format!("{} could not be written", count(refused, "point"));
-            Err(Partly(told).into())
+        rejected_count => {
+            let message = format!(
+                "{} could not be written",
+                format_count(rejected_count, "point")
+            );
+            Err(PartialFailure(message).into())
         }
     }
 }
 
 /// Checks that a name is neither a database on the node nor the old name of a renamed one.
-fn check_free(session: &mut Session, name: &str) -> Result<(), Failed> {
-    let there = session.query("q=SHOW%20DATABASES&chunked=false".into(), import::LIMIT)?;
-    let there: serde_json::Value = serde_json::from_slice(&there)?;
-    let values = there["results"][0]["series"][0]["values"].as_array();
+fn check_name_available(session: &mut HttpSession, name: &str) -> Result<(), CommandError> {
+    let response = session.query(
+        "q=SHOW%20DATABASES&chunked=false".into(),
+        import::STATEMENT_TIMEOUT,
+    )?;
+    let response: serde_json::Value = serde_json::from_slice(&response)?;
+    let values = response["results"][0]["series"][0]["values"].as_array();
     if values.is_some_and(|values| values.iter().any(|row| row[0] == name)) {
         return Err(format!(
             "the node already has a database {name}; use --as to restore it under another name"
@@ -313,10 +339,10 @@ fn check_free(session: &mut Session, name: &str) -> Result<(), Failed> {
         &path,
         "text/plain",
         Bytes::new(),
-        import::LIMIT,
+        import::STATEMENT_TIMEOUT,
     )?;
     let status = probe.status;
-    session.read_whole(probe.body)?;
+    session.read_to_end(probe.body)?;
     if status == StatusCode::NO_CONTENT {
         return Err(format!(
             "{name} is the old name of a renamed database, which still receives writes to that name; use --as, or free the name \
@@ -328,18 +354,18 @@ fn check_free(session: &mut Session, name: &str) -> Result<(), Failed> {
 }
 
 /// The privileges of users on a database, as statements for its new name.
-fn grants_of(manifest: &Manifest, database: &str, name: &str) -> Vec<String> {
+fn grant_statements(manifest: &Manifest, database: &str, name: &str) -> Vec<String> {
     let users = manifest.users.iter();
-    let rights = users.filter_map(|user| Some((&user.name, user.privileges.get(database)?)));
-    let grants = rights.filter_map(|(user, right)| {
-        let right = match right {
+    let privileges = users.filter_map(|user| Some((&user.name, user.privileges.get(database)?)));
+    let grants = privileges.filter_map(|(user, privilege)| {
+        let privilege = match privilege {
             Privilege::None => return None,
             Privilege::Read => "READ",
             Privilege::Write => "WRITE",
             Privilege::All => "ALL",
         };
         Some(format!(
-            "GRANT {right} ON {} TO {}",
+            "GRANT {privilege} ON {} TO {}",
             quote_ident(name),
             quote_ident(user)
         ))
@@ -348,49 +374,57 @@ fn grants_of(manifest: &Manifest, database: &str, name: &str) -> Vec<String> {
 }
 
 /// Reduces a manifest to one database and renames it.
-fn keep_one(manifest: &mut Manifest, database: &str, name: &str) {
+fn retain_database(manifest: &mut Manifest, database: &str, name: &str) {
     manifest.users.clear();
     manifest.last_runs.clear();
-    manifest.databases.retain(|own| own.name == database);
-    for kept in &mut manifest.databases {
-        kept.set_name(name);
-        let stored = kept.stored_name();
-        manifest.tables.retain(|own| own.name.database == stored);
-        manifest.tombstones.retain(|(own, _)| own == stored);
+    manifest.databases.retain(|entry| entry.name == database);
+    for retained in &mut manifest.databases {
+        retained.set_name(name);
+        let stored = retained.stored_name();
+        manifest
+            .tables
+            .retain(|table| table.name.database == stored);
+        manifest
+            .tombstones
+            .retain(|(tombstone_database, _)| tombstone_database == stored);
     }
 }
 
 /// Writes all points of a database to a node, after the statements that create the database. Returns the number of
 /// points that could not be written.
-fn copy_lines(engine: &Engine, database: &str, to: &Connection) -> Result<u64, Failed> {
-    let asked = Asked {
+fn copy_lines(
+    engine: &Engine,
+    database: &str,
+    connection: &Connection,
+) -> Result<u64, CommandError> {
+    let request = ExportRequest {
         database: database.to_string(),
         policy: None,
         measurement: None,
         time: (i64::MIN, i64::MAX),
         lines_only: false,
     };
-    let (sender, lines) = sync_channel(QUEUE);
+    let (sender, lines) = sync_channel(QUEUE_CAPACITY);
     std::thread::scope(|scope| {
-        let writing = scope
-            .spawn(move || write_lines(engine, &asked, &mut |bytes| sender.send(bytes).is_ok()));
-        let lines = BufReader::new(Lines {
+        let exporter = scope
+            .spawn(move || write_lines(engine, &request, &mut |bytes| sender.send(bytes).is_ok()));
+        let lines = BufReader::new(ChunkReader {
             chunks: lines,
             chunk: Bytes::new(),
         });
-        let refused = bring_lines(to, &mut { lines } as &mut dyn BufRead);
-        let left_out = writing.join().map_err(|_| "reading the backup failed")??;
-        Ok(refused? + left_out)
+        let rejected_count = bring_lines(connection, &mut { lines } as &mut dyn BufRead);
+        let omitted_count = exporter.join().map_err(|_| "reading the backup failed")??;
+        Ok(rejected_count? + omitted_count)
     })
 }
 
 /// Reads the lines exported from a backup.
-struct Lines {
+struct ChunkReader {
     chunks: Receiver<Bytes>,
     chunk: Bytes,
 }
 
-impl Read for Lines {
+impl Read for ChunkReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.chunk.is_empty() {
             match self.chunks.recv() {
@@ -404,40 +438,40 @@ impl Read for Lines {
     }
 }
 
-/// Runs `recover`.
+/// Runs `command`.
 #[must_use]
-pub fn recover(recover: &Recover, config: &Config) -> ExitCode {
-    ended(match recover.from.as_str() {
-        "s3" => recover_bucket(config, recover.force),
+pub fn command(command: &RecoverCommand, config: &Config) -> ExitCode {
+    report_outcome(match command.from.as_str() {
+        "s3" => recover_bucket(config, command.force),
         _ => recover_files(&config.engine(), config.mirror().is_some()),
     })
 }
 
-fn recover_bucket(config: &Config, force: bool) -> Result<(), Failed> {
+fn recover_bucket(config: &Config, force: bool) -> Result<(), CommandError> {
     let settings = config.mirror();
     let settings = settings.ok_or("this configuration has no bucket: set storage.backend to s3")?;
     let engine = config.engine();
     let runtime = tokio::runtime::Runtime::new()?;
-    let found = runtime.block_on(mirror::find(&settings))?;
+    let remote = runtime.block_on(mirror::find_mirrored_node(&settings))?;
     // Nothing of the node is removed before the bucket was found to hold a node.
-    let _no_node_runs = DirectoryLock::take(&engine)?;
-    check_room(&engine, force)?;
-    clear(&engine)?;
-    let recovered = runtime.block_on(found.restore(&engine, &settings))?;
+    let _lock = DirectoryLock::acquire(&engine)?;
+    check_empty(&engine, force)?;
+    clear_directories(&engine)?;
+    let recovered = runtime.block_on(remote.restore(&engine, &settings))?;
     print(&format!(
         "{} of {} in {}, as of {}; start the node\n",
-        bytes(recovered.bytes),
-        count(recovered.databases as u64, "database"),
-        count(recovered.files as u64, "file"),
-        time(recovered.taken_ns),
+        format_bytes(recovered.bytes),
+        format_count(recovered.databases as u64, "database"),
+        format_count(recovered.files as u64, "file"),
+        format_time(recovered.taken_ns),
     ));
     Ok(())
 }
 
-fn recover_files(config: &EngineConfig, has_bucket: bool) -> Result<(), Failed> {
-    let _no_node_runs = DirectoryLock::take(config)?;
+fn recover_files(config: &EngineConfig, has_bucket: bool) -> Result<(), CommandError> {
+    let _lock = DirectoryLock::acquire(config)?;
     let recovered = match backup::recover(config) {
-        Err(StorageError::Elsewhere { files }) => {
+        Err(StorageError::EvictedFiles { files }) => {
             return Err(format!(
                 "{files} data file(s) are only in the bucket, so the files on this disk are incomplete: use \
                  `hyperbytedb recover --from s3 --force`, which loses the points that have not reached the bucket"
@@ -449,20 +483,20 @@ fn recover_files(config: &EngineConfig, has_bucket: bool) -> Result<(), Failed> 
     for (path, reason) in &recovered.unreadable {
         print(&format!("skipped {}: {reason}\n", path.display()));
     }
-    let schema = match &recovered.damaged {
+    let schema = match &recovered.corrupt_catalog {
         None => {
             "retention policies now have infinite durations and there are no users: set both, then start the node".to_string()
         }
-        Some(damaged) => format!(
+        Some(corrupt_catalog) => format!(
             "policies, users and continuous queries were salvaged where possible from the corrupt catalog, which \
              was moved to {}: review them once the node is running",
-            damaged.display()
+            corrupt_catalog.display()
         ),
     };
     print(&format!(
         "{} of {}; {schema}\n",
-        count(recovered.files as u64, "file"),
-        count(recovered.databases as u64, "database"),
+        format_count(recovered.files as u64, "file"),
+        format_count(recovered.databases as u64, "database"),
     ));
     if has_bucket {
         // Taking the bucket over would delete whatever this disk has lost along with its catalog.

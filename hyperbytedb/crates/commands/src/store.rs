@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use client::output::Failed;
+use client::output::CommandError;
 use config::Config;
 use s3::Bucket;
 use tempfile::{NamedTempFile, TempDir};
@@ -14,43 +14,43 @@ use tokio::runtime::Runtime;
 /// The number of bytes to read from a bucket at a time.
 const PART_BYTES: u64 = 8 << 20;
 /// The extension of incomplete files, which are next to their final location.
-const PARTIAL: &str = "part";
+const PARTIAL_EXTENSION: &str = "part";
 
 /// Files by key, with `/` as separator. A file is either complete or absent.
-pub enum Store {
+pub enum FileStore {
     Directory(PathBuf),
-    Bucket(Remote),
+    Bucket(RemoteBucket),
 }
 
 /// A bucket, with a local directory for files that are written or inspected.
-pub struct Remote {
+pub struct RemoteBucket {
     bucket: Bucket,
     runtime: Runtime,
     scratch: TempDir,
 }
 
-impl Store {
+impl FileStore {
     /// Opens a directory, which need not exist, or a bucket. The endpoint and credentials of a bucket come from
     /// `storage.s3` in the configuration, or from the environment.
     ///
     /// # Errors
     /// When the configuration or its TLS settings are invalid.
-    pub fn open(place: &str, config: Option<&Path>) -> Result<Self, Failed> {
-        match place.strip_prefix("s3://") {
-            None => Ok(Self::Directory(place.into())),
-            Some(_) => Self::open_with(place, &config::load(config)?),
+    pub fn open(location: &str, config: Option<&Path>) -> Result<Self, CommandError> {
+        match location.strip_prefix("s3://") {
+            None => Ok(Self::Directory(location.into())),
+            Some(_) => Self::open_with_config(location, &config::load(config)?),
         }
     }
 
-    /// Like [`Store::open`], but takes a loaded configuration.
+    /// Like [`FileStore::open`], but takes a loaded configuration.
     ///
     /// # Errors
     /// When the TLS settings are invalid.
-    pub fn open_with(place: &str, config: &Config) -> Result<Self, Failed> {
-        let Some(place) = place.strip_prefix("s3://") else {
-            return Ok(Self::Directory(place.into()));
+    pub fn open_with_config(location: &str, config: &Config) -> Result<Self, CommandError> {
+        let Some(location) = location.strip_prefix("s3://") else {
+            return Ok(Self::Directory(location.into()));
         };
-        let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
+        let (bucket, prefix) = location.split_once('/').unwrap_or((location, ""));
         if bucket.is_empty() {
             return Err("the bucket name is missing: expected s3://BUCKET/PREFIX".into());
         }
@@ -60,7 +60,7 @@ impl Store {
             .build()?;
         let bucket = runtime.block_on(Bucket::open(&settings))?;
         let scratch = TempDir::new()?;
-        Ok(Self::Bucket(Remote {
+        Ok(Self::Bucket(RemoteBucket {
             bucket,
             runtime,
             scratch,
@@ -71,35 +71,39 @@ impl Store {
     ///
     /// # Errors
     /// When the files cannot be listed.
-    pub fn list(&self, beginning: &str) -> Result<BTreeMap<String, u64>, Failed> {
+    pub fn list(&self, prefix: &str) -> Result<BTreeMap<String, u64>, CommandError> {
         match self {
             Self::Directory(root) => {
-                let mut found = BTreeMap::new();
-                list_below(&root.join(beginning), beginning, &mut found)?;
-                found.retain(|key, _| Path::new(key).extension().is_none_or(|end| end != PARTIAL));
-                Ok(found)
+                let mut files = BTreeMap::new();
+                list_recursively(&root.join(prefix), prefix, &mut files)?;
+                files.retain(|key, _| {
+                    Path::new(key)
+                        .extension()
+                        .is_none_or(|extension| extension != PARTIAL_EXTENSION)
+                });
+                Ok(files)
             }
             Self::Bucket(remote) => {
-                let beginning = format!("{beginning}/");
-                let listed = remote.runtime.block_on(remote.bucket.list(&beginning))?;
-                let listed = listed.into_iter();
-                Ok(listed.map(|object| (object.key, object.bytes)).collect())
+                let prefix = format!("{prefix}/");
+                let objects = remote.runtime.block_on(remote.bucket.list(&prefix))?;
+                let objects = objects.into_iter();
+                Ok(objects.map(|object| (object.key, object.bytes)).collect())
             }
         }
     }
 
-    /// Removes the partial files with this name that killed processes left below a prefix as for [`Store::list`].
+    /// Removes the partial files with this name that killed processes left below a prefix as for [`FileStore::list`].
     ///
     /// # Errors
     /// When the files cannot be listed or removed.
-    pub fn remove_partial_files(&self, beginning: &str, name: &str) -> Result<(), Failed> {
+    pub fn remove_partial_files(&self, prefix: &str, name: &str) -> Result<(), CommandError> {
         let Self::Directory(root) = self else {
             return Ok(());
         };
-        let mut found = BTreeMap::new();
-        list_below(&root.join(beginning), beginning, &mut found)?;
-        let suffix = format!("{name}.{PARTIAL}");
-        let mut partial = found.keys().filter(|key| key.ends_with(&suffix));
+        let mut files = BTreeMap::new();
+        list_recursively(&root.join(prefix), prefix, &mut files)?;
+        let suffix = format!("{name}.{PARTIAL_EXTENSION}");
+        let mut partial = files.keys().filter(|key| key.ends_with(&suffix));
         partial.try_for_each(|key| self.remove(key))
     }
 
@@ -107,7 +111,7 @@ impl Store {
     ///
     /// # Errors
     /// When the file cannot be read.
-    pub fn read(&self, key: &str) -> Result<Option<Vec<u8>>, Failed> {
+    pub fn read(&self, key: &str) -> Result<Option<Vec<u8>>, CommandError> {
         match self {
             Self::Directory(root) => match fs::read(root.join(key)) {
                 Ok(content) => Ok(Some(content)),
@@ -118,66 +122,66 @@ impl Store {
         }
     }
 
-    /// Stores a file atomically. `make` writes it to a temporary path, or returns false to store nothing. An
+    /// Stores a file atomically. `write_file` writes it to a temporary path, or returns false to store nothing. An
     /// existing file stays until it is replaced.
     ///
     /// # Errors
-    /// When `make` fails, or the file cannot be stored.
+    /// When `write_file` fails, or the file cannot be stored.
     pub fn put(
         &self,
         key: &str,
-        make: &mut dyn FnMut(&Path) -> Result<bool, Failed>,
-    ) -> Result<(), Failed> {
+        write_file: &mut dyn FnMut(&Path) -> Result<bool, CommandError>,
+    ) -> Result<(), CommandError> {
         match self {
             Self::Directory(root) => {
-                let place = root.join(key);
-                let directory = place.parent().unwrap_or(root);
+                let path = root.join(key);
+                let directory = path.parent().unwrap_or(root);
                 fs::create_dir_all(directory)?;
-                let name = place.file_name().unwrap_or_default().to_string_lossy();
+                let name = path.file_name().unwrap_or_default().to_string_lossy();
                 // Spark and Trino read every file of a directory, unless its name begins with a dot.
-                let partial = directory.join(format!(".{name}.{PARTIAL}"));
+                let partial = directory.join(format!(".{name}.{PARTIAL_EXTENSION}"));
                 // Earlier versions left partial files without the dot.
-                remove_if_present(&directory.join(format!("{name}.{PARTIAL}")))?;
-                let made = make(&partial);
-                if !matches!(made, Ok(true)) {
+                remove_if_present(&directory.join(format!("{name}.{PARTIAL_EXTENSION}")))?;
+                let result = write_file(&partial);
+                if !matches!(result, Ok(true)) {
                     let removed = remove_if_present(&partial);
-                    return made.and(removed);
+                    return result.and(removed);
                 }
                 File::open(&partial)?.sync_all()?;
-                fs::rename(partial, &place)?;
+                fs::rename(partial, &path)?;
                 Ok(File::open(directory)?.sync_all()?)
             }
             Self::Bucket(remote) => {
                 // A unique name, because several files may be written concurrently. The file is removed on drop.
-                let made = NamedTempFile::new_in(remote.scratch.path())?.into_temp_path();
-                if make(&made)? {
-                    let bytes = fs::metadata(&made)?.len();
-                    let sent = remote.bucket.put_file(key, &made, bytes);
-                    remote.runtime.block_on(sent)?;
+                let temp_path = NamedTempFile::new_in(remote.scratch.path())?.into_temp_path();
+                if write_file(&temp_path)? {
+                    let bytes = fs::metadata(&temp_path)?.len();
+                    let upload = remote.bucket.put_file(key, &temp_path, bytes);
+                    remote.runtime.block_on(upload)?;
                 }
                 Ok(())
             }
         }
     }
 
-    /// Makes a file available locally and calls `look` with its directory and name.
+    /// Makes a file available locally and calls `action` with its directory and name.
     ///
     /// # Errors
-    /// When `look` fails, or the file cannot be read.
-    pub fn look<T>(
+    /// When `action` fails, or the file cannot be read.
+    pub fn with_local_file<T>(
         &self,
         key: &str,
-        look: impl FnOnce(&Path, &str) -> Result<T, Failed>,
-    ) -> Result<T, Failed> {
+        action: impl FnOnce(&Path, &str) -> Result<T, CommandError>,
+    ) -> Result<T, CommandError> {
         match self {
-            Self::Directory(root) => look(root, key),
+            Self::Directory(root) => action(root, key),
             Self::Bucket(remote) => {
                 let name = "looked-at";
                 let path = remote.scratch.path().join(name);
                 remote.fetch(key, &path)?;
-                let looked = look(remote.scratch.path(), name);
+                let result = action(remote.scratch.path(), name);
                 fs::remove_file(path)?;
-                looked
+                result
             }
         }
     }
@@ -186,17 +190,17 @@ impl Store {
     ///
     /// # Errors
     /// When the file cannot be read or written.
-    pub fn fetch(&self, key: &str, to: &Path) -> Result<(), Failed> {
+    pub fn fetch(&self, key: &str, destination: &Path) -> Result<(), CommandError> {
         match self {
             Self::Directory(root) => {
                 // Stored files never change, so a hard link can replace the copy on the same file system.
-                if fs::hard_link(root.join(key), to).is_err() {
-                    fs::copy(root.join(key), to)?;
-                    File::open(to)?.sync_all()?;
+                if fs::hard_link(root.join(key), destination).is_err() {
+                    fs::copy(root.join(key), destination)?;
+                    File::open(destination)?.sync_all()?;
                 }
                 Ok(())
             }
-            Self::Bucket(remote) => remote.fetch(key, to),
+            Self::Bucket(remote) => remote.fetch(key, destination),
         }
     }
 
@@ -204,7 +208,7 @@ impl Store {
     ///
     /// # Errors
     /// When the file cannot be removed.
-    pub fn remove(&self, key: &str) -> Result<(), Failed> {
+    pub fn remove(&self, key: &str) -> Result<(), CommandError> {
         match self {
             Self::Directory(root) => remove_if_present(&root.join(key)),
             Self::Bucket(remote) => Ok(remote.runtime.block_on(remote.bucket.delete(key))?),
@@ -212,33 +216,33 @@ impl Store {
     }
 }
 
-impl Remote {
-    fn fetch(&self, key: &str, to: &Path) -> Result<(), Failed> {
-        let listed = self.runtime.block_on(self.bucket.list(key))?;
-        let object = listed.into_iter().find(|object| object.key == key);
-        let length = object.ok_or_else(|| format!("{}: not found", self.bucket.place(key)))?;
-        let mut out = File::create(to)?;
-        for offset in (0..length.bytes).step_by(PART_BYTES as usize) {
-            let wanted = PART_BYTES.min(length.bytes - offset);
-            let part = self.bucket.get_range(key, offset, wanted);
+impl RemoteBucket {
+    fn fetch(&self, key: &str, destination: &Path) -> Result<(), CommandError> {
+        let objects = self.runtime.block_on(self.bucket.list(key))?;
+        let object = objects.into_iter().find(|object| object.key == key);
+        let object = object.ok_or_else(|| format!("{}: not found", self.bucket.location(key)))?;
+        let mut out = File::create(destination)?;
+        for offset in (0..object.bytes).step_by(PART_BYTES as usize) {
+            let length = PART_BYTES.min(object.bytes - offset);
+            let part = self.bucket.get_range(key, offset, length);
             out.write_all(&self.runtime.block_on(part)?)?;
         }
         Ok(out.sync_all()?)
     }
 }
 
-fn remove_if_present(path: &Path) -> Result<(), Failed> {
+fn remove_if_present(path: &Path) -> Result<(), CommandError> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.into()),
         _ => Ok(()),
     }
 }
 
-fn list_below(
+fn list_recursively(
     directory: &Path,
     key: &str,
-    found: &mut BTreeMap<String, u64>,
-) -> Result<(), Failed> {
+    files: &mut BTreeMap<String, u64>,
+) -> Result<(), CommandError> {
     let entries = match fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries.map_err(|error| format!("{}: {error}", directory.display()))?,
@@ -248,12 +252,12 @@ fn list_below(
         let name = entry.file_name().to_string_lossy().into_owned();
         let key = format!("{key}/{name}");
         if entry.file_type()?.is_dir() {
-            list_below(&entry.path(), &key, found)?;
+            list_recursively(&entry.path(), &key, files)?;
         } else {
             match entry.metadata() {
                 // A partial file of another process may be gone by now.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                metadata => drop(found.insert(key, metadata?.len())),
+                metadata => drop(files.insert(key, metadata?.len())),
             }
         }
     }

@@ -10,31 +10,35 @@ use std::thread::{self, JoinHandle};
 const SYNC_BYTES: usize = 16 << 20;
 
 /// A new file. The disk syncs earlier parts while later ones arrive, which keeps the wait in `finish` short.
-pub struct CopiedFile {
+pub struct SyncingFile {
     file: File,
     /// The number of bytes written since the last sync was requested.
-    waiting: usize,
-    ask: SyncSender<()>,
-    syncing: JoinHandle<io::Result<()>>,
+    unsynced_bytes: usize,
+    sync_trigger: SyncSender<()>,
+    sync_thread: JoinHandle<io::Result<()>>,
 }
 
-impl CopiedFile {
+impl SyncingFile {
     /// Creates or truncates the file.
     ///
     /// # Errors
     /// When the file cannot be written, or no thread can be spawned.
     pub fn create(path: &Path) -> io::Result<Self> {
         let file = File::create(path)?;
-        let synced = file.try_clone()?;
-        let (ask, asked) = sync_channel(1);
-        let name = thread::Builder::new().name("sync".to_string());
+        let sync_handle = file.try_clone()?;
+        let (sync_trigger, sync_requests) = sync_channel(1);
+        let builder = thread::Builder::new().name("sync".to_string());
         // The system reports a write error only to the first sync, so the thread keeps it for `finish`.
-        let syncing = name.spawn(move || asked.iter().try_for_each(|()| synced.sync_data()))?;
+        let sync_thread = builder.spawn(move || {
+            sync_requests
+                .iter()
+                .try_for_each(|()| sync_handle.sync_data())
+        })?;
         Ok(Self {
             file,
-            waiting: 0,
-            ask,
-            syncing,
+            unsynced_bytes: 0,
+            sync_trigger,
+            sync_thread,
         })
     }
 
@@ -43,19 +47,19 @@ impl CopiedFile {
     /// # Errors
     /// When an earlier part could not be synced.
     pub fn finish(self) -> io::Result<()> {
-        drop(self.ask);
-        let synced = self.syncing.join();
-        synced.map_err(|_| io::Error::other("the fsync thread panicked"))?
+        drop(self.sync_trigger);
+        let result = self.sync_thread.join();
+        result.map_err(|_| io::Error::other("the fsync thread panicked"))?
     }
 }
 
-impl Write for CopiedFile {
+impl Write for SyncingFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.file.write(bytes)?;
-        self.waiting += written;
+        self.unsynced_bytes += written;
         // If a sync is still running, a later write asks again.
-        if self.waiting >= SYNC_BYTES && self.ask.try_send(()).is_ok() {
-            self.waiting = 0;
+        if self.unsynced_bytes >= SYNC_BYTES && self.sync_trigger.try_send(()).is_ok() {
+            self.unsynced_bytes = 0;
         }
         Ok(written)
     }

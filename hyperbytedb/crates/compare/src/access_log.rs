@@ -8,29 +8,30 @@ use influxql::{normalise, parse_query};
 use regex::bytes::Regex;
 use url::form_urlencoded;
 
-use crate::examine::{AGENT, SCRATCH};
+use crate::examine::{DOCTOR_USER_AGENT, SCRATCH_PREFIX};
 use crate::request::Request;
-use crate::skipped::Skipped;
+use crate::skipped::SkippedInput;
 
-const LINE_BYTES_MAX: u64 = 1 << 20;
+const MAX_LINE_BYTES: u64 = 1 << 20;
 /// The number of distinct queries that are kept.
-const QUERIES_MAX: usize = 10_000;
+const MAX_QUERIES: usize = 10_000;
 
 /// The method, the parameters and the end of a request to `/query` or to Flux's `/api/v2/query`.
-static REQUEST: LazyLock<Regex> = LazyLock::new(|| {
+static REQUEST_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(?-u)(GET|POST) (\S*/query)(?:\?(\S*))?( HTTP/)?").expect("the pattern is valid")
 });
-static FROM_DOCTOR: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(&format!("{AGENT}|{SCRATCH}")).expect("the pattern is valid"));
+static DOCTOR_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(&format!("{DOCTOR_USER_AGENT}|{SCRATCH_PREFIX}")).expect("the pattern is valid")
+});
 
 #[derive(Debug, Clone, Default)]
 pub struct AccessLog {
     /// The most frequent first.
     pub queries: Vec<LoggedQuery>,
     /// Requests that read, or may read, and cannot be replayed; one entry for each reason.
-    pub skipped: Vec<Skipped>,
+    pub skipped: Vec<SkippedInput>,
     /// The number of requests with statements that change something.
-    pub writes: u64,
+    pub write_count: u64,
 }
 
 /// The newest of the logged queries that differ only in their literals, without credentials.
@@ -44,15 +45,15 @@ pub struct LoggedQuery {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, thiserror::Error)]
 enum SkipReason {
     #[error("the statement was in the body of the request, not in its URL")]
-    InBody,
+    QueryInBody,
     #[error("it is Flux, which HyperbyteDB does not run")]
     Flux,
-    #[error("the line is truncated or longer than {} MiB", LINE_BYTES_MAX >> 20)]
+    #[error("the line is truncated or longer than {} MiB", MAX_LINE_BYTES >> 20)]
     Truncated,
     #[error("the statement cannot be parsed, so it might change data")]
     Unparsable,
-    #[error("the log has more than {QUERIES_MAX} distinct queries; split it")]
-    TooMany,
+    #[error("the log has more than {MAX_QUERIES} distinct queries; split it")]
+    TooManyQueries,
 }
 
 /// Reads a log.
@@ -65,11 +66,11 @@ pub fn read(mut input: impl BufRead) -> io::Result<AccessLog> {
     // The first line and the number of lines for each reason.
     let mut skipped: HashMap<SkipReason, (u64, u64)> = HashMap::new();
     let mut line = Vec::new();
-    for number in 1.. {
+    for line_number in 1.. {
         line.clear();
         if input
             .by_ref()
-            .take(LINE_BYTES_MAX)
+            .take(MAX_LINE_BYTES)
             .read_until(b'\n', &mut line)?
             == 0
         {
@@ -80,27 +81,27 @@ pub fn read(mut input: impl BufRead) -> io::Result<AccessLog> {
         }
         let outcome = match parse_line(&line) {
             None => Ok(()),
-            Some(Ok(request)) if request.is_reading() => record(&mut queries, request),
+            Some(Ok(request)) if request.is_read_only() => record(&mut queries, request),
             Some(Ok(request)) if parse_query(&request.statements().unwrap_or_default()).is_ok() => {
-                log.writes += 1;
+                log.write_count += 1;
                 Ok(())
             }
             Some(Ok(_)) => Err(SkipReason::Unparsable),
             Some(Err(reason)) => Err(reason),
         };
         if let Err(reason) = outcome {
-            skipped.entry(reason).or_insert((number, 0)).1 += 1;
+            skipped.entry(reason).or_insert((line_number, 0)).1 += 1;
         }
     }
     log.queries = queries.into_values().collect();
-    log.queries.sort_by(|one, other| {
-        (other.count, &one.request.target).cmp(&(one.count, &other.request.target))
+    log.queries.sort_by(|left, right| {
+        (right.count, &left.request.target).cmp(&(left.count, &right.request.target))
     });
     let mut skipped: Vec<_> = skipped.into_iter().collect();
     skipped.sort_unstable();
-    for (reason, (first, count)) in skipped {
-        let name = format!("access log, {count} ×, first in line {first}");
-        log.skipped.push(Skipped::new(name, "", reason));
+    for (reason, (first_line, count)) in skipped {
+        let name = format!("access log, {count} ×, first in line {first_line}");
+        log.skipped.push(SkippedInput::new(name, "", reason));
     }
     Ok(log)
 }
@@ -111,14 +112,14 @@ fn record(queries: &mut HashMap<String, LoggedQuery>, request: Request) -> Resul
         Ok(query) => query
             .statements
             .iter()
-            .map(|one| normalise(one) + ";")
+            .map(|statement| normalise(statement) + ";")
             .collect(),
         Err(_) => text,
     };
     let key = format!("{:?} {shape}", request.parameter("db"));
-    let count = queries.get(&key).map_or(0, |known| known.count) + 1;
-    if count == 1 && queries.len() >= QUERIES_MAX {
-        return Err(SkipReason::TooMany);
+    let count = queries.get(&key).map_or(0, |query| query.count) + 1;
+    if count == 1 && queries.len() >= MAX_QUERIES {
+        return Err(SkipReason::TooManyQueries);
     }
     queries.insert(key, LoggedQuery { request, count });
     Ok(())
@@ -126,9 +127,9 @@ fn record(queries: &mut HashMap<String, LoggedQuery>, request: Request) -> Resul
 
 /// `None` if the line is not about a client's query.
 fn parse_line(line: &[u8]) -> Option<Result<Request, SkipReason>> {
-    let parts = REQUEST
+    let parts = REQUEST_PATTERN
         .captures(line)
-        .filter(|_| !FROM_DOCTOR.is_match(line))?;
+        .filter(|_| !DOCTOR_PATTERN.is_match(line))?;
     if parts.get(4).is_none() {
         return Some(Err(SkipReason::Truncated));
     }
@@ -147,7 +148,7 @@ fn parse_line(line: &[u8]) -> Option<Result<Request, SkipReason>> {
     };
     match request.statements() {
         Some(_) => Some(Ok(request)),
-        None => (request.method == "POST").then_some(Err(SkipReason::InBody)),
+        None => (request.method == "POST").then_some(Err(SkipReason::QueryInBody)),
     }
 }
 
@@ -156,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn log_yields_distinct_reads_and_accounts_for_other_queries() {
+    fn read_dedups_queries_and_counts_skipped_lines() {
         let log = br#"127.0.0.1 - - [22/Dec/2026:08:44:28 +0000] "GET /query?db=t&p=%5BREDACTED%5D&q=SELECT+v+FROM+cpu+WHERE+time+%3E+5&u=root HTTP/1.1" 200 171 "-" "curl/7.88.1" e5ce4516 7882
 [httpd] 127.0.0.1 - - [x] "GET /query?db=t&q=SELECT+v+FROM+cpu+WHERE+time+%3E+6 HTTP/1.1" 200 1
 "GET /query?q=CREATE+DATABASE+u HTTP/1.1" 200
@@ -173,7 +174,7 @@ nonsense
         let log = read(&log[..]).unwrap();
         let queries = log.queries.iter();
         let queries: Vec<_> = queries
-            .map(|one| (&*one.request.target, one.count))
+            .map(|query| (&*query.request.target, query.count))
             .collect();
         assert_eq!(
             queries,
@@ -182,15 +183,15 @@ nonsense
                 ("/query?q=SHOW+DATABASES", 1)
             ]
         );
-        assert_eq!(log.writes, 1);
+        assert_eq!(log.write_count, 1);
         let skipped = [
-            ("2 ×, first in line 9", SkipReason::InBody),
+            ("2 ×, first in line 9", SkipReason::QueryInBody),
             ("1 ×, first in line 11", SkipReason::Flux),
             ("1 ×, first in line 13", SkipReason::Truncated),
             ("1 ×, first in line 8", SkipReason::Unparsable),
         ];
-        let skipped =
-            skipped.map(|(name, reason)| Skipped::new(format!("access log, {name}"), "", reason));
+        let skipped = skipped
+            .map(|(name, reason)| SkippedInput::new(format!("access log, {name}"), "", reason));
         assert_eq!(log.skipped, skipped);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Every file format (an export, a response of Grafana's API, a resource with `spec`) is reduced to the classic JSON
 //! model first, so there is only one reader of panels and variables. A query that may go to InfluxDB but cannot be
-//! rebuilt is never dropped: it becomes a [`Skipped`] with the reason.
+//! rebuilt is never dropped: it becomes a [`SkippedInput`] with the reason.
 //!
 //! | file | contents |
 //! |---|---|
@@ -23,18 +23,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::skipped::Skipped;
+use crate::skipped::SkippedInput;
 use panel::DataSources;
 pub use panel::Panel;
-pub use scope::{InterpolationError, Scope};
-pub use variables::{Variable, values_in};
+pub use scope::{InterpolationError, VariableScope};
+pub use variables::{Variable, extract_options};
 
 /// The dashboards of a directory or of a Grafana server.
 #[derive(Debug, Clone, Default)]
 pub struct Dashboards {
     pub dashboards: Vec<Dashboard>,
     /// Files and dashboards that could not be read.
-    pub skipped: Vec<Skipped>,
+    pub skipped: Vec<SkippedInput>,
     /// Library panels by UID.
     library: BTreeMap<String, Panel>,
 }
@@ -86,7 +86,7 @@ impl Dashboards {
         // Depending on Grafana's version, an export has them as a list or by UID.
         let by_uid = model["__elements"].as_object().into_iter().flatten();
         let elements = by_uid.map(|(_, element)| element);
-        for element in elements.chain(list(&model, "__elements")) {
+        for element in elements.chain(array_member(&model, "__elements")) {
             self.add_library_panel(element, &sources);
         }
         let mut dashboard = Dashboard::from_classic(&model, &sources);
@@ -99,11 +99,11 @@ impl Dashboards {
 
     /// Reads a response of `/api/library-elements`: one element, or a page of them.
     fn add_library_document(&mut self, content: &Value) -> Result<(), DashboardError> {
-        let mut is_known = false;
-        for element in list(content, "elements").iter().chain([content]) {
-            is_known |= self.add_library_panel(element, &DataSources::default());
+        let mut has_panel = false;
+        for element in array_member(content, "elements").iter().chain([content]) {
+            has_panel |= self.add_library_panel(element, &DataSources::default());
         }
-        is_known.then_some(()).ok_or(DashboardError::UnknownFormat)
+        has_panel.then_some(()).ok_or(DashboardError::UnknownFormat)
     }
 
     /// Returns false if `element` is not a library panel.
@@ -122,7 +122,10 @@ impl Dashboards {
     /// The UIDs of the library panels that dashboards use and that have not been added.
     #[must_use]
     pub fn missing_library_panels(&self) -> BTreeSet<String> {
-        let panels = self.dashboards.iter().flat_map(|board| &board.panels);
+        let panels = self
+            .dashboards
+            .iter()
+            .flat_map(|dashboard| &dashboard.panels);
         let uids = panels.filter_map(|panel| panel.library_uid.as_ref());
         uids.filter(|uid| !self.library.contains_key(*uid))
             .cloned()
@@ -142,7 +145,7 @@ impl Dashboards {
 
 impl Dashboard {
     fn from_classic(model: &Value, sources: &DataSources) -> Self {
-        let definitions = list(&model["templating"], "list");
+        let definitions = array_member(&model["templating"], "list");
         let variables = definitions
             .iter()
             .filter_map(|definition| Variable::from_classic(definition, sources));
@@ -150,25 +153,25 @@ impl Dashboard {
             .iter()
             .filter(|definition| definition["type"] == "adhoc")
             .filter(|definition| sources.may_be_influxdb(&definition["datasource"]))
-            .flat_map(|definition| list(definition, "filters"))
-            .map(|filter| builder::condition((0, filter)));
+            .flat_map(|definition| array_member(definition, "filters"))
+            .map(|filter| builder::render_condition((0, filter)));
         let mut panels = Vec::new();
         collect_panels(model, sources, &[], &mut panels);
-        let annotations = list(&model["annotations"], "list").iter();
+        let annotations = array_member(&model["annotations"], "list").iter();
         panels.extend(annotations.map(|annotation| Panel::from_annotation(annotation, sources)));
         Self {
-            title: text(model, "title"),
+            title: string_member(model, "title"),
             variables: variables::in_dependency_order(variables.collect()),
             panels,
-            timezone: text(model, "timezone"),
+            timezone: string_member(model, "timezone"),
             filters: filters.collect(),
         }
     }
 
     /// Grafana's own variables for a time range in milliseconds.
     #[must_use]
-    pub fn scope(&self, from: i64, to: i64) -> Scope {
-        Scope::new(from, to, &self.timezone, &self.filters)
+    pub fn scope(&self, from: i64, to: i64) -> VariableScope {
+        VariableScope::new(from, to, &self.timezone, &self.filters)
     }
 }
 
@@ -177,7 +180,10 @@ fn collect_panels(parent: &Value, sources: &DataSources, repeats: &[String], out
     // Old versions have rows with panels. In newer ones a row is a panel, which contains its panels if it is
     // collapsed, and is followed by them otherwise.
     let mut in_row = repeats.to_vec();
-    for child in list(parent, "rows").iter().chain(list(parent, "panels")) {
+    for child in array_member(parent, "rows")
+        .iter()
+        .chain(array_member(parent, "panels"))
+    {
         let is_row = child["type"] == "row";
         let panel = Panel::from_classic(child, sources, if is_row { repeats } else { &in_row });
         collect_panels(child, sources, &panel.repeats, out);
@@ -191,11 +197,14 @@ fn collect_panels(parent: &Value, sources: &DataSources, repeats: &[String], out
 
 /// Replaces `${NAME}` by the default of each constant in `__inputs`, as Grafana does when it imports a dashboard.
 fn substitute_inputs(model: &mut Value) {
-    let constants = list(model, "__inputs").iter().filter_map(|input| {
+    let constants = array_member(model, "__inputs").iter().filter_map(|input| {
         let value = input["value"]
             .as_str()
             .filter(|_| input["type"] == "constant")?;
-        Some((format!("${{{}}}", text(input, "name")), value.to_string()))
+        Some((
+            format!("${{{}}}", string_member(input, "name")),
+            value.to_string(),
+        ))
     });
     let constants: Vec<(String, String)> = constants.collect();
     let mut pending = vec![model];
@@ -214,12 +223,12 @@ fn substitute_inputs(model: &mut Value) {
 }
 
 /// A member that is an array; empty if it is anything else.
-fn list<'a>(value: &'a Value, key: &str) -> &'a [Value] {
+fn array_member<'a>(value: &'a Value, key: &str) -> &'a [Value] {
     value[key].as_array().map_or(&[], Vec::as_slice)
 }
 
 /// A member that is a string or a number; empty if it is anything else.
-fn text(value: &Value, key: &str) -> String {
+fn string_member(value: &Value, key: &str) -> String {
     match &value[key] {
         Value::String(text) => text.clone(),
         Value::Number(number) => number.to_string(),

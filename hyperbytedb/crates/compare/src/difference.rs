@@ -6,7 +6,7 @@ use serde_json::Value;
 /// The kind of a difference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Kind {
+pub enum DifferenceKind {
     Status,
     ContentType,
     Version,
@@ -33,10 +33,10 @@ pub enum Kind {
     Content,
 }
 
-impl Kind {
+impl DifferenceKind {
     /// A human-readable description.
     #[must_use]
-    pub fn sentence(self) -> &'static str {
+    pub fn description(self) -> &'static str {
         match self {
             Self::Status => "The status differs.",
             Self::ContentType => "The content type differs.",
@@ -65,18 +65,19 @@ impl Kind {
 /// A difference between the responses of two servers.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Difference {
-    pub kind: Kind,
+    pub kind: DifferenceKind,
     /// Where it is, as in `results[0].series["cpu",host=a].values[17][2]`.
     pub path: String,
     pub old: Value,
     pub new: Value,
-    pub sentence: &'static str,
+    #[serde(rename = "sentence")]
+    pub description: &'static str,
     /// The index of the statement.
     #[serde(skip)]
-    pub statement: usize,
+    pub statement_index: usize,
     /// The first cell of the row, which is its time in most results.
     #[serde(skip)]
-    pub row: Value,
+    pub row_key: Value,
     /// True if the new server only adds a tag or a column without any value.
     #[serde(skip)]
     pub adds_no_values: bool,
@@ -84,15 +85,15 @@ pub struct Difference {
 
 impl Difference {
     #[must_use]
-    pub fn new(kind: Kind, path: &str, old: Value, new: Value) -> Self {
+    pub fn new(kind: DifferenceKind, path: &str, old: Value, new: Value) -> Self {
         Self {
             kind,
             path: path.to_string(),
             old,
             new,
-            sentence: kind.sentence(),
-            statement: 0,
-            row: Value::Null,
+            description: kind.description(),
+            statement_index: 0,
+            row_key: Value::Null,
             adds_no_values: false,
         }
     }

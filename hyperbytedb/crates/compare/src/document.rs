@@ -12,7 +12,7 @@ use crate::request::Reply;
 
 /// The contents of a reply.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Document {
+pub enum ResponseBody {
     Empty,
     /// The results of statements.
     Results(Vec<StatementResult>),
@@ -54,49 +54,49 @@ pub struct Series {
 }
 
 #[derive(Deserialize)]
-struct Part {
+struct ResponseChunk {
     results: Vec<StatementResult>,
 }
 
-impl Document {
+impl ResponseBody {
     /// Parses the body of a reply. An unparsable body is returned as bytes.
     #[must_use]
-    pub fn of(reply: &Reply) -> Self {
+    pub fn parse(reply: &Reply) -> Self {
         let body = &reply.body;
         if body.iter().all(u8::is_ascii_whitespace) {
             return Self::Empty;
         }
-        let kind = reply.header("content-type");
-        let parsed = match kind.split(';').next().unwrap_or_default().trim() {
+        let content_type = reply.header("content-type");
+        let parsed = match content_type.split(';').next().unwrap_or_default().trim() {
             "text/csv" | "application/csv" => csv::read(body),
-            "application/x-msgpack" => msgpack::read(body).and_then(Self::of_parts),
+            "application/x-msgpack" => msgpack::read(body).and_then(Self::from_chunks),
             "application/x-protobuf" => {
-                let unpacked = snap::raw::Decoder::new().decompress_vec(body);
-                unpacked.ok().map(Self::Bytes)
+                let decompressed = snap::raw::Decoder::new().decompress_vec(body);
+                decompressed.ok().map(Self::Bytes)
             }
-            _ => json(body).and_then(Self::of_parts),
+            _ => parse_json_chunks(body).and_then(Self::from_chunks),
         };
         parsed.unwrap_or_else(|| Self::Bytes(body.clone()))
     }
 
     /// Joins the chunks of a response.
-    fn of_parts(mut parts: Vec<Value>) -> Option<Self> {
-        if let [Value::Object(whole)] = parts.as_slice()
-            && !whole.contains_key("results")
+    fn from_chunks(mut chunks: Vec<Value>) -> Option<Self> {
+        if let [Value::Object(object)] = chunks.as_slice()
+            && !object.contains_key("results")
         {
-            return match whole.get("error").and_then(Value::as_str) {
-                Some(error) if whole.len() == 1 => Some(Self::Error(error.to_string())),
-                _ => parts.pop().map(Self::Json),
+            return match object.get("error").and_then(Value::as_str) {
+                Some(error) if object.len() == 1 => Some(Self::Error(error.to_string())),
+                _ => chunks.pop().map(Self::Json),
             };
         }
-        let is_whole = parts.len() == 1;
+        let is_single_chunk = chunks.len() == 1;
         let mut results: Vec<StatementResult> = Vec::new();
-        for part in parts {
-            let part: Part = serde_json::from_value(part).ok()?;
-            for result in part.results {
+        for chunk in chunks {
+            let chunk: ResponseChunk = serde_json::from_value(chunk).ok()?;
+            for result in chunk.results {
                 match results.last_mut() {
-                    Some(last) if !is_whole && last.statement_id == result.statement_id => {
-                        last.continue_with(result);
+                    Some(last) if !is_single_chunk && last.statement_id == result.statement_id => {
+                        last.append_chunk(result);
                     }
                     _ => results.push(result),
                 }
@@ -107,7 +107,7 @@ impl Document {
 }
 
 impl StatementResult {
-    fn continue_with(&mut self, next: StatementResult) {
+    fn append_chunk(&mut self, next: StatementResult) {
         for series in next.series {
             match self.series.last_mut() {
                 Some(last)
@@ -126,9 +126,9 @@ impl StatementResult {
 }
 
 /// One document, or one per line.
-fn json(body: &[u8]) -> Option<Vec<Value>> {
-    let parts = serde_json::Deserializer::from_slice(body).into_iter();
-    parts.collect::<Result<Vec<Value>, _>>().ok()
+fn parse_json_chunks(body: &[u8]) -> Option<Vec<Value>> {
+    let chunks = serde_json::Deserializer::from_slice(body).into_iter();
+    chunks.collect::<Result<Vec<Value>, _>>().ok()
 }
 
 #[cfg(test)]
@@ -136,35 +136,38 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    pub fn reply(kind: &str, body: &[u8]) -> Reply {
+    pub fn reply(content_type: &str, body: &[u8]) -> Reply {
         Reply {
             status: 200,
-            headers: vec![("Content-Type".to_string(), kind.to_string())],
+            headers: vec![("Content-Type".to_string(), content_type.to_string())],
             body: body.to_vec(),
             ..Reply::default()
         }
     }
 
-    fn series(document: &Document) -> &Series {
+    fn series(document: &ResponseBody) -> &Series {
         match document {
-            Document::Results(results) => &results[0].series[0],
+            ResponseBody::Results(results) => &results[0].series[0],
             other => panic!("{other:?}"),
         }
     }
 
     #[test]
-    fn chunks_are_one_answer() {
-        let whole = br#"{"results":[{"statement_id":0,"series":[{"name":"m","columns":["time","v"],"values":[[1,1],[2,2]]}]}]}"#;
+    fn chunked_response_equals_unchunked() {
+        let unchunked = br#"{"results":[{"statement_id":0,"series":[{"name":"m","columns":["time","v"],"values":[[1,1],[2,2]]}]}]}"#;
         let chunks = br#"{"results":[{"statement_id":0,"series":[{"name":"m","columns":["time","v"],"values":[[1,1]],"partial":true}],"partial":true}]}
 {"results":[{"statement_id":0,"series":[{"name":"m","columns":["time","v"],"values":[[2,2]]}]}]}
 "#;
-        let whole = Document::of(&reply("application/json", whole));
-        assert_eq!(Document::of(&reply("application/json", chunks)), whole);
+        let unchunked = ResponseBody::parse(&reply("application/json", unchunked));
+        assert_eq!(
+            ResponseBody::parse(&reply("application/json", chunks)),
+            unchunked
+        );
     }
 
     #[test]
-    fn every_format_gives_the_same_rows() {
-        let packed = [
+    fn msgpack_and_csv_parse_to_same_rows() {
+        let msgpack = [
             &b"\x81\xa7results\x91\x82\xacstatement_id\x00\xa6series\x91\x83\xa4name\xa1m"[..],
             b"\xa7columns\x92\xa4time\xa1v\xa6values\x91\x92",
             // A time: type 5, seconds and nanoseconds.
@@ -172,21 +175,30 @@ mod tests {
             b"\xcb\x40\x08\x00\x00\x00\x00\x00\x00",
         ]
         .concat();
-        let packed = Document::of(&reply("application/x-msgpack", &packed));
-        assert_eq!(series(&packed).values, [[json!(1_000_000_002), json!(3.0)]]);
+        let msgpack = ResponseBody::parse(&reply("application/x-msgpack", &msgpack));
+        assert_eq!(
+            series(&msgpack).values,
+            [[json!(1_000_000_002), json!(3.0)]]
+        );
         let csv = b"name,tags,time,v\nm,,1000000002,3\n\nname,tags,name\ndatabases,,t\n";
-        let csv = Document::of(&reply("text/csv", csv));
+        let csv = ResponseBody::parse(&reply("text/csv", csv));
         assert_eq!(series(&csv).values, [[json!(1_000_000_002), json!(3)]]);
     }
 
     #[test]
-    fn what_is_no_result_stays() {
+    fn non_result_bodies_are_classified() {
         let error = reply("application/json", b"{\"error\":\"no\"}\n");
-        assert_eq!(Document::of(&error), Document::Error("no".to_string()));
+        assert_eq!(
+            ResponseBody::parse(&error),
+            ResponseBody::Error("no".to_string())
+        );
         let health = reply("application/json", b"{\"name\":\"influxdb\",\"error\":1}");
-        assert!(matches!(Document::of(&health), Document::Json(_)));
+        assert!(matches!(
+            ResponseBody::parse(&health),
+            ResponseBody::Json(_)
+        ));
         let text = reply("text/plain", b"404 page not found\n");
-        assert!(matches!(Document::of(&text), Document::Bytes(_)));
-        assert_eq!(Document::of(&reply("", b"\n")), Document::Empty);
+        assert!(matches!(ResponseBody::parse(&text), ResponseBody::Bytes(_)));
+        assert_eq!(ResponseBody::parse(&reply("", b"\n")), ResponseBody::Empty);
     }
 }

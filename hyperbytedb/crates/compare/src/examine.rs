@@ -8,17 +8,17 @@
 //! | `connectivity.rs`, `schema.rs`, `data.rs` | compares reachability, schema and points |
 //! | `clients.rs`, `dashboards.rs`, `queries.rs` | replays clients, dashboards, continuous queries and an access log |
 
+mod check;
 mod clients;
+mod connectivity;
 mod dashboards;
 mod data;
 mod judge;
-mod names;
+mod placeholders;
 mod policies;
 mod queries;
-mod question;
-mod reach;
 mod schema;
-mod sides;
+mod server_pair;
 mod ties;
 
 use std::time::Duration;
@@ -27,70 +27,70 @@ use serde::Serialize;
 
 use crate::access_log::AccessLog;
 use crate::dashboard::Dashboards;
-use crate::report::{Evidence, Report};
+use crate::report::{ExaminationResults, Report};
 use crate::request::{Reply, Request};
-use crate::skipped::Skipped;
+use crate::skipped::SkippedInput;
 use crate::verdict::Verdict;
 
-pub use question::Finding;
+pub use check::Finding;
 use schema::Schema;
-pub use sides::Side;
-use sides::Sides;
+use server_pair::ServerPair;
+pub use server_pair::Side;
 
 #[cfg(test)]
 mod tests;
 
 /// How long before now the queries end, so that points in flight are not compared.
-const SETTLED: Duration = Duration::from_secs(60);
+const GRACE_PERIOD: Duration = Duration::from_secs(60);
 /// Larger responses are not compared; a [`Server`] rejects them.
-pub const ANSWER_BYTES_MAX: usize = 32 << 20;
+pub const MAX_RESPONSE_BYTES: usize = 32 << 20;
 
 /// The user agent of an examination, which identifies its requests in an access log.
-pub const AGENT: &str = "hyperbytedb-doctor";
+pub const DOCTOR_USER_AGENT: &str = "hyperbytedb-doctor";
 /// The name prefix of the temporary databases that an examination writes to.
-pub const SCRATCH: &str = "_doctor_";
+pub const SCRATCH_PREFIX: &str = "_doctor_";
 
 /// One of the two servers.
 pub trait Server {
     /// Sends a request and reads the whole reply.
     ///
     /// # Errors
-    /// When there is no reply in time, or one above [`ANSWER_BYTES_MAX`].
-    fn ask(&mut self, request: &Request) -> Result<Reply, NoReply>;
+    /// When there is no reply in time, or one above [`MAX_RESPONSE_BYTES`].
+    fn send(&mut self, request: &Request) -> Result<Reply, RequestFailure>;
 }
 
 /// The reason why there is no reply to compare.
 #[derive(Debug, Clone, thiserror::Error)]
-pub enum NoReply {
+pub enum RequestFailure {
     /// After several of these in a row, the server is considered unreachable.
     #[error("{0}")]
-    Silent(String),
-    #[error("the response is larger than {} MiB", ANSWER_BYTES_MAX >> 20)]
-    TooLong,
+    NoResponse(String),
+    #[error("the response is larger than {} MiB", MAX_RESPONSE_BYTES >> 20)]
+    ResponseTooLarge,
     #[error("the request might modify data")]
-    Writes,
+    WriteBlocked,
 }
 
 /// The clock, cancellation and progress reporting.
-pub trait Surroundings {
+pub trait Environment {
     /// In nanoseconds since 1970.
     fn now(&self) -> i64;
-    fn wait(&mut self, time: Duration);
+    fn sleep(&mut self, duration: Duration);
     /// Once this is true, the examination drops its databases and reports the results so far.
-    fn is_stopped(&self) -> bool {
+    fn is_cancelled(&self) -> bool {
         false
     }
     /// Reports how many checks are about to run.
-    fn hear(&mut self, _stage: Stage, _questions: usize) {}
+    fn report_progress(&mut self, _stage: Stage, _check_count: usize) {}
 }
 
 /// Why an examination was aborted.
 #[derive(Debug, thiserror::Error)]
 pub enum ExamineError {
     #[error("the {side} server is unreachable: {reason}")]
-    Unreachable { side: Side, reason: NoReply },
+    Unreachable { side: Side, reason: RequestFailure },
     #[error("the {side} server rejected {statement}: {reason}")]
-    Refused {
+    Rejected {
         side: Side,
         statement: String,
         /// The HTTP status; 200 for the error of a statement, 0 without a response.
@@ -98,11 +98,11 @@ pub enum ExamineError {
         reason: String,
     },
     #[error("a built-in table of client requests is invalid: {0}")]
-    Probes(#[from] toml::de::Error),
-    #[error("--only {name} matches no client; the clients are {known}")]
-    UnknownClient { name: String, known: String },
+    InvalidProbes(#[from] toml::de::Error),
+    #[error("--only {name} matches no client; the clients are {available}")]
+    UnknownClient { name: String, available: String },
     #[error("the {side} server has no database {name:?}; SHOW DATABASES lists them")]
-    NoDatabase { side: Side, name: String },
+    DatabaseNotFound { side: Side, name: String },
 }
 
 /// A part of the examination.
@@ -143,30 +143,30 @@ impl Stage {
 
 /// The scope of an examination.
 #[derive(Debug, Clone)]
-pub struct Options {
+pub struct ExamineOptions {
     /// All but `_internal` if empty.
     pub databases: Vec<String>,
     /// How far back points are counted.
-    pub last: Duration,
+    pub lookback: Duration,
     /// The clients whose requests are sent; all if empty.
     pub clients: Vec<String>,
     /// The maximum number of requests per second to the old server.
-    pub rate: u32,
+    pub rate_limit: u32,
     /// The name of a database that may be created on both servers, and is dropped at the end. Without it nothing is
     /// written.
-    pub scratch: Option<String>,
+    pub scratch_database: Option<String>,
     pub dashboards: Option<Dashboards>,
     pub access_log: Option<AccessLog>,
 }
 
-impl Default for Options {
+impl Default for ExamineOptions {
     fn default() -> Self {
         Self {
             databases: Vec::new(),
-            last: Duration::from_secs(24 * 3600),
+            lookback: Duration::from_secs(24 * 3600),
             clients: Vec::new(),
-            rate: 20,
-            scratch: None,
+            rate_limit: 20,
+            scratch_database: None,
             dashboards: None,
             access_log: None,
         }
@@ -181,41 +181,41 @@ impl Default for Options {
 pub fn examine<'a>(
     old: Option<&'a mut dyn Server>,
     new: &'a mut dyn Server,
-    surroundings: &'a mut dyn Surroundings,
-    options: &Options,
+    environment: &'a mut dyn Environment,
+    options: &ExamineOptions,
 ) -> Result<Report, ExamineError> {
-    let clients = clients::selected(&options.clients)?;
-    let instant = surroundings.now() - SETTLED.as_nanos() as i64;
+    let clients = clients::select_clients(&options.clients)?;
+    let cutoff = environment.now() - GRACE_PERIOD.as_nanos() as i64;
     let mut examination = Examination {
-        sides: Sides::new(old, new, surroundings, options),
-        instant,
+        servers: ServerPair::new(old, new, environment, options),
+        cutoff,
         schema: Schema::default(),
         clocks_agree: true,
         findings: Vec::new(),
         notes: Vec::new(),
-        gaps: Vec::new(),
+        coverage_gaps: Vec::new(),
     };
-    let versions = examination.reach()?;
+    let versions = examination.check_connectivity()?;
     examination.compare_schemas(options)?;
     examination.compare_data(options)?;
-    examination.ask_as_clients(&clients, options)?;
-    examination.ask_as_dashboards(options)?;
-    examination.ask_continuous_queries()?;
+    examination.check_clients(&clients, options)?;
+    examination.check_dashboards(options)?;
+    examination.check_continuous_queries()?;
     examination.replay_access_log(options)?;
-    Ok(Report::new(Evidence {
+    Ok(Report::new(ExaminationResults {
         versions,
-        has_old: examination.sides.has_old(),
-        is_complete: !examination.sides.surroundings.is_stopped(),
+        has_old: examination.servers.has_old(),
+        is_complete: !examination.servers.environment.is_cancelled(),
         findings: examination.findings,
         notes: examination.notes,
-        gaps: examination.gaps,
+        coverage_gaps: examination.coverage_gaps,
     }))
 }
 
 struct Examination<'a> {
-    sides: Sides<'a>,
+    servers: ServerPair<'a>,
     /// The time at which all queries for points end.
-    instant: i64,
+    cutoff: i64,
     /// Of the old server, or of the new one if there is no other.
     schema: Schema,
     clocks_agree: bool,
@@ -223,27 +223,27 @@ struct Examination<'a> {
     /// Remarks that do not affect the conclusion.
     notes: Vec<String>,
     /// The parts of the examination in which nothing was compared.
-    gaps: Vec<String>,
+    coverage_gaps: Vec<String>,
 }
 
 impl Examination<'_> {
     /// Records something that should have been compared and cannot be.
-    fn skip(&mut self, stage: Stage, skipped: Skipped) {
+    fn skip(&mut self, stage: Stage, skipped: SkippedInput) {
         let verdict = Verdict::Skipped(skipped.reason);
         let finding = Finding::untimed(stage, skipped.name, skipped.query, verdict);
         self.findings.push(finding);
     }
 
-    /// Returns true if any finding from index `first` on is a real comparison.
-    fn has_compared_since(&self, first: usize) -> bool {
-        let mut findings = self.findings[first..].iter();
+    /// Returns true if any finding from index `start_index` on is a real comparison.
+    fn has_compared_since(&self, start_index: usize) -> bool {
+        let mut findings = self.findings[start_index..].iter();
         findings.any(|finding| finding.verdict.is_compared())
     }
 
-    /// Records `gap` unless a finding from index `first` on is a real comparison.
-    fn require_comparison(&mut self, first: usize, gap: &str) {
-        if !self.has_compared_since(first) {
-            self.gaps.push(gap.to_string());
+    /// Records `gap` unless a finding from index `start_index` on is a real comparison.
+    fn require_comparison(&mut self, start_index: usize, gap: &str) {
+        if !self.has_compared_since(start_index) {
+            self.coverage_gaps.push(gap.to_string());
         }
     }
 }

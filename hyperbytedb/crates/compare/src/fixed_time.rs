@@ -1,26 +1,32 @@
 //! Makes a statement end at a fixed time, so that two servers return the same points while new ones arrive.
 
 use influxql::ast::{BinaryOp, Expr, SelectStatement, Source, Statement};
-use influxql::{deeper, find_zone, parse_query, reduce, split_condition};
+use influxql::{ensure_stack, find_zone, parse_query, reduce, split_condition};
 
 /// Replaces `now()` in the conditions of statements, and bounds each `SELECT` that would include newer points. `None`
 /// if nothing has to change, or if the text cannot be parsed: then it is best sent as it is.
 #[must_use]
-pub fn ending_at(text: &str, instant: i64) -> Option<String> {
+pub fn with_cutoff(text: &str, cutoff: i64) -> Option<String> {
     let mut query = parse_query(text).ok()?;
     let mut is_changed = false;
     for statement in &mut query.statements {
         is_changed |= match statement {
             Statement::Select(select) => {
                 // Bounded first: InfluxDB ends a `SELECT` without a bound at now(), too.
-                bound(select, instant) | levels(select, instant)
+                add_upper_bound(select, cutoff) | replace_now_in_select(select, cutoff)
             }
             Statement::ShowSeries(show) | Statement::ShowFieldKeys(show) => {
-                replace(&mut show.condition, instant)
+                replace_now_in_condition(&mut show.condition, cutoff)
             }
-            Statement::ShowTagKeys(keys) => replace(&mut keys.show.condition, instant),
-            Statement::ShowTagValues(values) => replace(&mut values.show.condition, instant),
-            Statement::ShowMeasurements(show) => replace(&mut show.condition, instant),
+            Statement::ShowTagKeys(keys) => {
+                replace_now_in_condition(&mut keys.show.condition, cutoff)
+            }
+            Statement::ShowTagValues(values) => {
+                replace_now_in_condition(&mut values.show.condition, cutoff)
+            }
+            Statement::ShowMeasurements(show) => {
+                replace_now_in_condition(&mut show.condition, cutoff)
+            }
             _ => false,
         };
     }
@@ -28,38 +34,38 @@ pub fn ending_at(text: &str, instant: i64) -> Option<String> {
 }
 
 /// Replaces `now()` in a `SELECT` and its subqueries.
-fn levels(select: &mut SelectStatement, instant: i64) -> bool {
-    let mut is_changed = replace(&mut select.condition, instant);
+fn replace_now_in_select(select: &mut SelectStatement, cutoff: i64) -> bool {
+    let mut is_changed = replace_now_in_condition(&mut select.condition, cutoff);
     for source in &mut select.sources {
         if let Source::Subquery(inner) = source {
-            is_changed |= levels(inner, instant);
+            is_changed |= replace_now_in_select(inner, cutoff);
         }
     }
     is_changed
 }
 
-fn replace(condition: &mut Option<Expr>, instant: i64) -> bool {
+fn replace_now_in_condition(condition: &mut Option<Expr>, cutoff: i64) -> bool {
     condition
         .as_mut()
-        .is_some_and(|condition| replace_now(condition, instant))
+        .is_some_and(|condition| replace_now(condition, cutoff))
 }
 
 /// Replaces each side of a comparison that contains `now()` by its value.
-fn replace_now(condition: &mut Expr, instant: i64) -> bool {
+fn replace_now(condition: &mut Expr, cutoff: i64) -> bool {
     let is_now =
         |expr: &Expr| matches!(expr, Expr::Call { name, .. } if name.eq_ignore_ascii_case("now"));
     match condition {
-        Expr::Paren(inner) => deeper(|| replace_now(inner, instant)),
+        Expr::Paren(inner) => ensure_stack(|| replace_now(inner, cutoff)),
         Expr::Binary {
             op: BinaryOp::And | BinaryOp::Or,
             lhs,
             rhs,
-        } => deeper(|| replace_now(lhs, instant) | replace_now(rhs, instant)),
+        } => ensure_stack(|| replace_now(lhs, cutoff) | replace_now(rhs, cutoff)),
         Expr::Binary { lhs, rhs, .. } => {
             let mut is_changed = false;
             for side in [lhs, rhs] {
                 if side.any(is_now) {
-                    **side = reduce(side, instant);
+                    **side = reduce(side, cutoff);
                     is_changed = true;
                 }
             }
@@ -69,9 +75,9 @@ fn replace_now(condition: &mut Expr, instant: i64) -> bool {
     }
 }
 
-fn bound(select: &mut SelectStatement, instant: i64) -> bool {
+fn add_upper_bound(select: &mut SelectStatement, cutoff: i64) -> bool {
     let zone = select.timezone.as_deref().and_then(find_zone);
-    let range = split_condition(select.condition.as_ref(), instant, zone);
+    let range = split_condition(select.condition.as_ref(), cutoff, zone);
     if range.is_err() || range.is_ok_and(|(_, range)| range.has_max) {
         return false;
     }
@@ -81,7 +87,7 @@ fn bound(select: &mut SelectStatement, instant: i64) -> bool {
             name: "time".to_string(),
             cast: None,
         }),
-        rhs: Box::new(Expr::Integer(instant)),
+        rhs: Box::new(Expr::Integer(cutoff)),
     };
     select.condition = Some(match select.condition.take() {
         Some(condition) => Expr::Binary {
@@ -98,11 +104,11 @@ fn bound(select: &mut SelectStatement, instant: i64) -> bool {
 mod tests {
     use super::*;
 
-    const INSTANT: i64 = 1_700_000_000_000_000_000;
+    const CUTOFF: i64 = 1_700_000_000_000_000_000;
 
     #[test]
-    fn statements_end_at_one_instant() {
-        for (text, wanted) in [
+    fn with_cutoff_replaces_now_and_adds_upper_bound() {
+        for (text, expected) in [
             (
                 "select mean(v) from m where time > now() - 1h group by time(1m)",
                 Some(
@@ -128,7 +134,7 @@ mod tests {
             ("SELECT v FROM", None),
             ("SELECT v FROM m WHERE time > 'nonsense'", None),
         ] {
-            assert_eq!(ending_at(text, INSTANT).as_deref(), wanted, "{text}");
+            assert_eq!(with_cutoff(text, CUTOFF).as_deref(), expected, "{text}");
         }
     }
 }

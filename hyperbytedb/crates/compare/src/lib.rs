@@ -28,4 +28,4 @@ pub mod skipped;
 mod table;
 mod verdict;
 
-pub use verdict::{Asked, Verdict, compare};
+pub use verdict::{Exchange, Verdict, compare};

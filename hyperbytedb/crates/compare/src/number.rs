@@ -3,21 +3,21 @@
 use serde_json::{Number, Value};
 
 /// The number of floats that may lie between two sums of the same values in another order.
-const ULPS_MAX: u64 = 4;
+const MAX_ULPS: u64 = 4;
 /// The largest relative difference at which floats count as equal.
-const RELATIVE_MAX: f64 = 1e-9;
+const RELATIVE_TOLERANCE: f64 = 1e-9;
 
 /// Compares two cells: integers, booleans and strings exactly, floats within a tolerance. `is_typed` means that the
 /// format distinguishes integral floats from integers.
 #[must_use]
-pub fn is_same(old: &Value, new: &Value, is_typed: bool) -> bool {
+pub fn cells_equal(old: &Value, new: &Value, is_typed: bool) -> bool {
     match (old, new) {
         (Value::Number(old), Value::Number(new)) if old.is_f64() || new.is_f64() => {
             (old.is_f64() == new.is_f64() || !is_typed) && is_close(old, new)
         }
         (Value::Array(old), Value::Array(new)) => {
             let mut cells = old.iter().zip(new);
-            old.len() == new.len() && cells.all(|(old, new)| is_same(old, new, is_typed))
+            old.len() == new.len() && cells.all(|(old, new)| cells_equal(old, new, is_typed))
         }
         _ => old == new,
     }
@@ -29,12 +29,12 @@ pub fn is_close(old: &Number, new: &Number) -> bool {
     let (Some(old), Some(new)) = (old.as_f64(), new.as_f64()) else {
         return false;
     };
-    let is_near = (old - new).abs() <= RELATIVE_MAX * old.abs().max(new.abs());
-    is_near || position(old).abs_diff(position(new)) <= ULPS_MAX
+    let is_near = (old - new).abs() <= RELATIVE_TOLERANCE * old.abs().max(new.abs());
+    is_near || float_rank(old).abs_diff(float_rank(new)) <= MAX_ULPS
 }
 
 /// The rank of a float among all floats.
-fn position(value: f64) -> i64 {
+fn float_rank(value: f64) -> i64 {
     let bits = value.to_bits() as i64;
     match bits < 0 {
         true => i64::MIN.wrapping_sub(bits),
@@ -49,8 +49,8 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn floats_may_differ_in_the_last_digits_and_nothing_else_may() {
-        for (old, new, same) in [
+    fn only_floats_compare_with_tolerance() {
+        for (old, new, expected) in [
             (json!(0.1 + 0.2), json!(0.3), true),
             (json!(1.000_001), json!(1.0), false),
             (json!(3), json!(3.0), true),
@@ -64,14 +64,14 @@ mod tests {
             (json!(["a"]), json!(["a", "b"]), false),
             (json!(null), json!(0), false),
         ] {
-            assert_eq!(is_same(&old, &new, false), same, "{old} {new}");
+            assert_eq!(cells_equal(&old, &new, false), expected, "{old} {new}");
         }
-        assert!(!is_same(&json!(3), &json!(3.0), true));
+        assert!(!cells_equal(&json!(3), &json!(3.0), true));
     }
 
     proptest! {
         #[test]
-        fn neighbours_are_close_whatever_their_size(value in any::<f64>()) {
+        fn adjacent_floats_are_close(value in any::<f64>()) {
             let next = f64::from_bits(value.to_bits() ^ 1);
             if let (Some(value), Some(next)) = (Number::from_f64(value), Number::from_f64(next)) {
                 prop_assert!(is_close(&value, &next));

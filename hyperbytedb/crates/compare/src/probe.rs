@@ -14,8 +14,8 @@ use flate2::write::GzEncoder;
 use serde::Deserialize;
 use url::form_urlencoded::byte_serialize;
 
-use crate::difference::{Difference, Kind};
-use crate::request::{FORM, Reply, Request};
+use crate::difference::{Difference, DifferenceKind};
+use crate::request::{FORM_CONTENT_TYPE, Reply, Request};
 
 macro_rules! tables {
     ($($name:literal),* $(,)?) => {
@@ -24,7 +24,7 @@ macro_rules! tables {
 }
 
 /// One table for each client, named after its test.
-const TABLES: [(&str, &str); 21] = tables![
+const PROBE_TABLES: [(&str, &str); 21] = tables![
     "telegraf",
     "grafana",
     "influxdb_python",
@@ -51,7 +51,7 @@ const TABLES: [(&str, &str); 21] = tables![
 /// The probes of one client.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Client {
+pub struct ClientProfile {
     /// The name on the command line.
     #[serde(skip)]
     pub id: &'static str,
@@ -62,7 +62,8 @@ pub struct Client {
     pub source: String,
     /// The default for probes that do not set it.
     #[serde(default)]
-    meaning: String,
+    #[serde(rename = "meaning")]
+    impact: String,
     #[serde(default)]
     advice: String,
     #[serde(rename = "probe")]
@@ -75,7 +76,7 @@ pub struct Client {
 pub struct Probe {
     pub id: String,
     #[serde(default)]
-    pub needs: Needs,
+    pub needs: Requirement,
     #[serde(default = "get")]
     method: String,
     path: String,
@@ -83,7 +84,8 @@ pub struct Probe {
     headers: BTreeMap<String, String>,
     /// The values of `{each}`, one after another.
     #[serde(default)]
-    pub each: Vec<String>,
+    #[serde(rename = "each")]
+    pub variants: Vec<String>,
     /// The parameter `q`, in the URL unless `form` is set.
     statements: Option<String>,
     #[serde(default)]
@@ -99,7 +101,8 @@ pub struct Probe {
     pub expect: Expectation,
     /// The consequence if the responses differ.
     #[serde(default)]
-    pub meaning: String,
+    #[serde(rename = "meaning")]
+    pub impact: String,
     /// The advice for that case.
     #[serde(default)]
     pub advice: String,
@@ -108,7 +111,7 @@ pub struct Probe {
 /// A probe's requirements of the servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Needs {
+pub enum Requirement {
     /// Data to read.
     #[default]
     Read,
@@ -130,7 +133,7 @@ pub struct Expectation {
 
 /// The values of the placeholders in braces.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Names {
+pub struct Placeholders {
     pub db: String,
     pub policy: String,
     pub measurement: String,
@@ -149,13 +152,13 @@ fn get() -> String {
 ///
 /// # Errors
 /// When one is faulty, which a test rules out.
-pub fn clients() -> Result<Vec<Client>, toml::de::Error> {
-    let read = |(id, text): (&'static str, &str)| {
-        let mut client: Client = toml::from_str(text)?;
+pub fn load_clients() -> Result<Vec<ClientProfile>, toml::de::Error> {
+    let parse = |(id, text): (&'static str, &str)| {
+        let mut client: ClientProfile = toml::from_str(text)?;
         client.id = id;
         for probe in &mut client.probes {
-            if probe.meaning.is_empty() {
-                probe.meaning.clone_from(&client.meaning);
+            if probe.impact.is_empty() {
+                probe.impact.clone_from(&client.impact);
             }
             if probe.advice.is_empty() {
                 probe.advice.clone_from(&client.advice);
@@ -163,19 +166,19 @@ pub fn clients() -> Result<Vec<Client>, toml::de::Error> {
         }
         Ok(client)
     };
-    TABLES.into_iter().map(read).collect()
+    PROBE_TABLES.into_iter().map(parse).collect()
 }
 
 impl Default for Expectation {
     fn default() -> Self {
-        Self::of(200)
+        Self::from_status(200)
     }
 }
 
 impl Expectation {
     /// Expects a status only.
     #[must_use]
-    pub fn of(status: u16) -> Self {
+    pub fn from_status(status: u16) -> Self {
         Self {
             status,
             body: Vec::new(),
@@ -190,24 +193,27 @@ impl Expectation {
 
     /// The first expectation that a reply does not meet.
     #[must_use]
-    pub fn unmet(&self, reply: &Reply) -> Option<Difference> {
+    pub fn find_mismatch(&self, reply: &Reply) -> Option<Difference> {
         let text = String::from_utf8_lossy(&reply.body);
         if self.status != 0 && self.status != reply.status {
-            let found = format!("{} {}", reply.status, text.trim());
+            let actual = format!("{} {}", reply.status, text.trim());
             return Some(Difference::new(
-                Kind::Status,
+                DifferenceKind::Status,
                 "status",
                 self.status.into(),
-                found.into(),
+                actual.into(),
             ));
         }
-        let missing = self.body.iter().find(|wanted| !text.contains(&***wanted))?;
-        let found: String = text.chars().take(200).collect();
+        let missing = self
+            .body
+            .iter()
+            .find(|expected| !text.contains(&***expected))?;
+        let actual: String = text.chars().take(200).collect();
         Some(Difference::new(
-            Kind::Content,
+            DifferenceKind::Content,
             "body",
             missing.as_str().into(),
-            found.into(),
+            actual.into(),
         ))
     }
 }
@@ -215,20 +221,22 @@ impl Expectation {
 impl Probe {
     /// The request with all names filled in.
     #[must_use]
-    pub fn request(&self, names: &Names, each: &str) -> Request {
-        let mut target = names.fill(&self.path, each, |name| {
+    pub fn request(&self, placeholders: &Placeholders, variant: &str) -> Request {
+        let mut target = placeholders.substitute(&self.path, variant, |name| {
             byte_serialize(name.as_bytes()).collect()
         });
         let mut headers: Vec<(String, String)> = self.headers.clone().into_iter().collect();
         let mut body = match BASE64_STANDARD.decode(&self.base64) {
             Ok(bytes) if !bytes.is_empty() => bytes,
-            _ => names.fill(&self.body, each, str::to_string).into_bytes(),
+            _ => placeholders
+                .substitute(&self.body, variant, str::to_string)
+                .into_bytes(),
         };
         if let Some(statements) = &self.statements {
-            let text = names.fill(statements, each, escaped);
+            let text = placeholders.substitute(statements, variant, escape_quoted);
             let parameter = format!("q={}", byte_serialize(text.as_bytes()).collect::<String>());
             if self.form {
-                headers.push(("Content-Type".to_string(), FORM.to_string()));
+                headers.push(("Content-Type".to_string(), FORM_CONTENT_TYPE.to_string()));
                 body = parameter.into_bytes();
             } else {
                 target.push(if target.contains('?') { '&' } else { '?' });
@@ -237,38 +245,38 @@ impl Probe {
         }
         if self.gzip {
             headers.push(("Content-Encoding".to_string(), "gzip".to_string()));
-            body = packed(&body);
+            body = gzip(&body);
         }
         Request {
             method: self.method.clone(),
             target,
             headers,
             body,
-            is_moving: self.needs == Needs::Clock,
+            is_volatile: self.needs == Requirement::Clock,
             ..Request::default()
         }
     }
 }
 
-impl Names {
-    /// Replaces the placeholders in braces with values escaped by `write`.
-    fn fill(&self, template: &str, each: &str, write: impl Fn(&str) -> String) -> String {
+impl Placeholders {
+    /// Replaces the placeholders in braces with values escaped by `escape`.
+    fn substitute(&self, template: &str, variant: &str, escape: impl Fn(&str) -> String) -> String {
         let (from, to) = self.range;
         let pattern = |text: &str| regex::escape(text).replace('/', "\\/");
         let range = format!("time >= {from}ms and time <= {to}ms");
         let mut out = String::with_capacity(template.len() + 64);
-        let template = template.replace("{each}", each);
+        let template = template.replace("{each}", variant);
         let mut rest = &*template;
         while let Some((before, after)) = rest.split_once('{') {
             out.push_str(before);
             let (name, after) = after.split_once('}').unwrap_or((after, ""));
             match name {
-                "db" => out.push_str(&write(&self.db)),
-                "policy" => out.push_str(&write(&self.policy)),
-                "measurement" => out.push_str(&write(&self.measurement)),
-                "field" => out.push_str(&write(&self.field)),
-                "tag" => out.push_str(&write(&self.tag)),
-                "value" => out.push_str(&write(&self.value)),
+                "db" => out.push_str(&escape(&self.db)),
+                "policy" => out.push_str(&escape(&self.policy)),
+                "measurement" => out.push_str(&escape(&self.measurement)),
+                "field" => out.push_str(&escape(&self.field)),
+                "tag" => out.push_str(&escape(&self.tag)),
+                "value" => out.push_str(&escape(&self.value)),
                 "pattern" => out.push_str(&pattern(&self.value)),
                 "name_pattern" => out.push_str(&pattern(&self.measurement)),
                 "range" => out.push_str(&range),
@@ -281,16 +289,16 @@ impl Names {
 }
 
 /// Escapes a name or value for use between single or double quotes.
-fn escaped(text: &str) -> String {
+fn escape_quoted(text: &str) -> String {
     let text = text.replace('\\', "\\\\").replace('\n', "\\n");
     text.replace('"', "\\\"").replace('\'', "\\'")
 }
 
-fn packed(body: &[u8]) -> Vec<u8> {
+fn gzip(body: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-    let written = encoder.write_all(body).and_then(|()| encoder.finish());
+    let result = encoder.write_all(body).and_then(|()| encoder.finish());
     // Writing to memory cannot fail.
-    written.unwrap_or_default()
+    result.unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -302,8 +310,8 @@ mod tests {
 
     use super::*;
 
-    fn names() -> Names {
-        Names {
+    fn placeholders() -> Placeholders {
+        Placeholders {
             db: "my db".to_string(),
             policy: "autogen".to_string(),
             measurement: "it's".to_string(),
@@ -315,40 +323,44 @@ mod tests {
     }
 
     #[test]
-    fn each_request_is_what_its_table_says() {
+    fn probes_are_unique_and_write_only_to_scratch() {
         let mut ids = BTreeSet::new();
-        for client in clients().unwrap() {
+        for client in load_clients().unwrap() {
             for probe in &client.probes {
                 assert!(ids.insert(probe.id.clone()), "{}", probe.id);
-                assert!(!probe.meaning.is_empty(), "{}", probe.id);
-                let each = probe.each.first().map_or("", String::as_str);
-                let request = probe.request(&names(), each);
-                let is_writing = probe.needs == Needs::Scratch;
+                assert!(!probe.impact.is_empty(), "{}", probe.id);
+                let variant = probe.variants.first().map_or("", String::as_str);
+                let request = probe.request(&placeholders(), variant);
+                let is_writing = probe.needs == Requirement::Scratch;
                 assert!(
-                    request.is_reading() || is_writing,
+                    request.is_read_only() || is_writing,
                     "{}: {request:?}",
                     probe.id
                 );
-                let has_place = probe.path.contains("{db}")
+                let targets_scratch = probe.path.contains("{db}")
                     || probe
                         .statements
                         .as_ref()
-                        .is_some_and(|text| text.contains("{db}") || each.contains("{db}"));
-                assert!(has_place || !is_writing, "{} writes elsewhere", probe.id);
+                        .is_some_and(|text| text.contains("{db}") || variant.contains("{db}"));
+                assert!(
+                    targets_scratch || !is_writing,
+                    "{} writes elsewhere",
+                    probe.id
+                );
                 assert!(!format!("{request:?}").contains("{each"), "{}", probe.id);
             }
         }
     }
 
     #[test]
-    fn statements_can_be_parsed_whatever_the_names() {
-        let wrong = ["grafana-shows-errors", "python-binds-parameters"];
-        let clients = clients().unwrap();
+    fn probe_statements_parse_with_special_names() {
+        let unparsable_ids = ["grafana-shows-errors", "python-binds-parameters"];
+        let clients = load_clients().unwrap();
         let probes = clients.iter().flat_map(|client| &client.probes);
-        for probe in probes.filter(|probe| !wrong.contains(&&*probe.id)) {
-            let lists = [&probe.each[..], &[String::new()][..]];
-            for each in lists[usize::from(probe.each.is_empty())] {
-                let Some(text) = probe.request(&names(), each).statements() else {
+        for probe in probes.filter(|probe| !unparsable_ids.contains(&&*probe.id)) {
+            let lists = [&probe.variants[..], &[String::new()][..]];
+            for variant in lists[usize::from(probe.variants.is_empty())] {
+                let Some(text) = probe.request(&placeholders(), variant).statements() else {
                     continue;
                 };
                 if let Err(error) = parse_query(&text) {
@@ -360,16 +372,17 @@ mod tests {
 
     /// A client that is added to the tests needs a probe table too.
     #[test]
-    fn each_tested_client_has_its_table() {
+    fn every_tested_client_has_probe_table() {
         let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/tests/clients");
         let files = std::fs::read_dir(tests)
             .unwrap()
             .map(|entry| entry.unwrap().path());
-        let stems = files.filter(|path| path.extension().is_some_and(|ending| ending == "rs"));
+        let stems =
+            files.filter(|path| path.extension().is_some_and(|extension| extension == "rs"));
         let tested: BTreeSet<String> = stems
             .map(|path| path.file_stem().unwrap().to_string_lossy().into_owned())
             .filter(|name| name != "main" && name != "replay")
             .collect();
-        assert_eq!(tested, TABLES.map(|(id, _)| id.to_string()).into());
+        assert_eq!(tested, PROBE_TABLES.map(|(id, _)| id.to_string()).into());
     }
 }

@@ -9,7 +9,7 @@ use crate::verdict::Verdict;
 
 /// The versions of the servers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Versions {
+pub struct ServerVersions {
     /// Empty without an old server.
     pub old: String,
     pub new: String,
@@ -17,7 +17,7 @@ pub struct Versions {
 
 /// The number of queries by outcome.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct Counts {
+pub struct OutcomeCounts {
     /// The sum of `same`, `harmless` and `different`.
     pub compared: usize,
     pub same: usize,
@@ -47,24 +47,24 @@ pub enum Conclusion {
 }
 
 /// What an examination collected.
-pub struct Evidence {
-    pub versions: Versions,
+pub struct ExaminationResults {
+    pub versions: ServerVersions,
     pub has_old: bool,
     pub findings: Vec<Finding>,
     pub notes: Vec<String>,
-    pub gaps: Vec<String>,
+    pub coverage_gaps: Vec<String>,
     pub is_complete: bool,
 }
 
 /// The result of an examination.
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
-    pub versions: Versions,
+    pub versions: ServerVersions,
     pub conclusion: Conclusion,
     /// Three lines: the counts, the conclusion, and the response times.
     pub verdict: [String; 3],
-    pub total: Counts,
-    pub stages: Vec<(Stage, Counts)>,
+    pub total: OutcomeCounts,
+    pub stages: Vec<(Stage, OutcomeCounts)>,
     pub findings: Vec<Finding>,
     /// Remarks that do not affect the conclusion.
     pub notes: Vec<String>,
@@ -72,7 +72,7 @@ pub struct Report {
     pub is_complete: bool,
 }
 
-impl Counts {
+impl OutcomeCounts {
     fn new<'a>(findings: impl Iterator<Item = &'a Finding> + Clone) -> Self {
         let mut counts = Self {
             old_ms: percentiles(findings.clone().filter_map(|finding| finding.old_ms)),
@@ -100,7 +100,7 @@ impl Counts {
         self.refused + self.skipped + self.unstable + self.failed
     }
 
-    fn queries(&self) -> usize {
+    fn query_count(&self) -> usize {
         self.compared + self.empty + self.unverified()
     }
 }
@@ -115,35 +115,36 @@ fn percentiles(times: impl Iterator<Item = f64>) -> Option<[f64; 2]> {
 
 impl Report {
     #[must_use]
-    pub fn new(evidence: Evidence) -> Self {
-        let findings = &evidence.findings;
-        let total = Counts::new(findings.iter());
+    pub fn new(results: ExaminationResults) -> Self {
+        let findings = &results.findings;
+        let total = OutcomeCounts::new(findings.iter());
         let stages = Stage::ALL.into_iter().filter_map(|stage| {
-            let counts = Counts::new(findings.iter().filter(|finding| finding.stage == stage));
-            (counts.queries() > 0).then_some((stage, counts))
+            let counts =
+                OutcomeCounts::new(findings.iter().filter(|finding| finding.stage == stage));
+            (counts.query_count() > 0).then_some((stage, counts))
         });
-        let (conclusion, sentence) = conclude(&evidence, &total);
+        let (conclusion, message) = conclude(&results, &total);
         Self {
             conclusion,
-            verdict: [summary(&total), sentence, response_times(&total)],
+            verdict: [summary(&total), message, response_times(&total)],
             total,
             stages: stages.collect(),
-            versions: evidence.versions,
-            findings: evidence.findings,
-            notes: evidence.notes,
-            is_complete: evidence.is_complete,
+            versions: results.versions,
+            findings: results.findings,
+            notes: results.notes,
+            is_complete: results.is_complete,
         }
     }
 }
 
-fn queries(count: usize) -> String {
+fn format_query_count(count: usize) -> String {
     format!("{count} {}", if count == 1 { "query" } else { "queries" })
 }
 
-fn summary(total: &Counts) -> String {
+fn summary(total: &OutcomeCounts) -> String {
     let mut line = format!(
         "{}: {} compared ({} equal, {} with harmless differences, {} different), {} empty, {} refused, {} skipped",
-        queries(total.queries()),
+        format_query_count(total.query_count()),
         total.compared,
         total.same,
         total.harmless,
@@ -160,44 +161,43 @@ fn summary(total: &Counts) -> String {
     line + "."
 }
 
-fn conclude(evidence: &Evidence, total: &Counts) -> (Conclusion, String) {
+fn conclude(results: &ExaminationResults, total: &OutcomeCounts) -> (Conclusion, String) {
     let is_different = |finding: &&Finding| matches!(finding.verdict, Verdict::Differs(_));
-    if let Some(first) = evidence.findings.iter().find(is_different) {
+    if let Some(first) = results.findings.iter().find(is_different) {
         let advice = match first.advice.as_str() {
             "" => "If no setting explains it, report it with both responses.",
             advice => advice,
         };
-        let name = text::on_one_line(&first.name);
-        let sentence =
-            format!("Do not switch yet. The first difference is in \"{name}\". {advice}");
-        return (Conclusion::Different, sentence);
+        let name = text::collapse_whitespace(&first.name);
+        let message = format!("Do not switch yet. The first difference is in \"{name}\". {advice}");
+        return (Conclusion::Different, message);
     }
-    let mut reasons = evidence.gaps.clone();
+    let mut reasons = results.coverage_gaps.clone();
     if total.unverified() > 0 {
         reasons.push(format!(
             "{} could not be compared (see above)",
-            queries(total.unverified())
+            format_query_count(total.unverified())
         ));
     }
-    if !evidence.is_complete {
+    if !results.is_complete {
         reasons = vec!["the run was interrupted".to_string()];
     }
     if !reasons.is_empty() {
-        let sentence = format!(
+        let message = format!(
             "Inconclusive: no difference was found, but {}.",
             reasons.join(", and ")
         );
-        return (Conclusion::Inconclusive, sentence);
+        return (Conclusion::Inconclusive, message);
     }
-    let sentence = if evidence.has_old {
+    let message = if results.has_old {
         "You can switch: point your clients at the new server."
     } else {
         "The node responds as clients expect. To compare it with InfluxDB, add --from URL."
     };
-    (Conclusion::Passed, sentence.to_string())
+    (Conclusion::Passed, message.to_string())
 }
 
-fn response_times(total: &Counts) -> String {
+fn response_times(total: &OutcomeCounts) -> String {
     let format = |[median, p95]: [f64; 2]| format!("{median:.1} ms, {p95:.1} ms");
     let times = match (total.old_ms, total.new_ms) {
         (Some(old), Some(new)) => format!("old {}; new {}", format(old), format(new)),

@@ -8,7 +8,7 @@ use influxql::parse_query;
 use url::form_urlencoded;
 
 /// The content type of a form.
-pub const FORM: &str = "application/x-www-form-urlencoded";
+pub const FORM_CONTENT_TYPE: &str = "application/x-www-form-urlencoded";
 
 /// A request to either server. Credentials are not part of it.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -19,9 +19,9 @@ pub struct Request {
     pub headers: Vec<(String, String)>,
     pub body: Vec<u8>,
     /// The retention policy may already have removed points before this time, in nanoseconds.
-    pub kept_since: Option<i64>,
+    pub retained_since: Option<i64>,
     /// The values in the response change over time, so only its shape can be compared.
-    pub is_moving: bool,
+    pub is_volatile: bool,
     /// Databases that only one server needs to list in `SHOW DATABASES`.
     pub ignored_databases: Vec<String>,
 }
@@ -33,7 +33,7 @@ pub struct Reply {
     pub headers: Vec<(String, String)>,
     pub body: Vec<u8>,
     /// The time from sending the request to the last byte.
-    pub took: Duration,
+    pub elapsed: Duration,
 }
 
 impl Request {
@@ -73,14 +73,15 @@ impl Request {
     /// A parameter of the URL, or of the form in the body.
     #[must_use]
     pub fn parameter(&self, name: &str) -> Option<String> {
-        let in_url = self.target.split_once('?').map_or("", |(_, query)| query);
+        let query_string = self.target.split_once('?').map_or("", |(_, query)| query);
         let form = match self.is_form() {
             true => self.body.as_slice(),
             false => &[],
         };
-        let mut all = form_urlencoded::parse(in_url.as_bytes()).chain(form_urlencoded::parse(form));
-        let found = all.find(|(key, value)| key == name && !value.is_empty());
-        found.map(|(_, value)| value.into_owned())
+        let mut pairs =
+            form_urlencoded::parse(query_string.as_bytes()).chain(form_urlencoded::parse(form));
+        let pair = pairs.find(|(key, value)| key == name && !value.is_empty());
+        pair.map(|(_, value)| value.into_owned())
     }
 
     /// The statements of a query.
@@ -93,7 +94,7 @@ impl Request {
     /// The same request with other statements.
     #[must_use]
     pub fn with_statements(&self, statements: &str) -> Self {
-        let replaced = |pairs: &[u8]| {
+        let replace_query = |pairs: &[u8]| {
             let pairs = form_urlencoded::parse(pairs).map(|(key, value)| match &*key {
                 "q" => (key, Cow::from(statements)),
                 _ => (key, value),
@@ -103,21 +104,21 @@ impl Request {
         };
         let mut request = self.clone();
         if let Some((path, query)) = self.target.split_once('?') {
-            request.target = format!("{path}?{}", replaced(query.as_bytes()));
+            request.target = format!("{path}?{}", replace_query(query.as_bytes()));
         }
         if self.is_form() {
-            request.body = replaced(&self.body).into_bytes();
+            request.body = replace_query(&self.body).into_bytes();
         }
         request
     }
 
     /// Returns true if the request changes nothing on a server.
     #[must_use]
-    pub fn is_reading(&self) -> bool {
+    pub fn is_read_only(&self) -> bool {
         let path = self.path();
         if path.ends_with("/query") && !path.contains("/api/v2/") {
             return match self.statements() {
-                Some(text) => is_reading(&text),
+                Some(text) => is_read_only(&text),
                 // A file in a multipart body could hold anything.
                 None => self.body.is_empty(),
             };
@@ -126,7 +127,7 @@ impl Request {
     }
 
     fn is_form(&self) -> bool {
-        self.header("content-type").starts_with(FORM)
+        self.header("content-type").starts_with(FORM_CONTENT_TYPE)
     }
 }
 
@@ -138,16 +139,16 @@ impl Reply {
 }
 
 fn header<'a>(headers: &'a [(String, String)], name: &str) -> &'a str {
-    let found = headers
+    let entry = headers
         .iter()
         .find(|(key, _)| key.eq_ignore_ascii_case(name));
-    found.map_or("", |(_, value)| value)
+    entry.map_or("", |(_, value)| value)
 }
 
 /// Returns true if statements change nothing, whatever method they are sent with: InfluxDB 1.x carries out a
 /// `DROP DATABASE` in a GET, too.
 #[must_use]
-pub fn is_reading(text: &str) -> bool {
+pub fn is_read_only(text: &str) -> bool {
     match parse_query(text) {
         Ok(Query { statements }) => statements.iter().all(|statement| match statement {
             Statement::Select(select) | Statement::Explain { select, .. } => {
@@ -157,13 +158,14 @@ pub fn is_reading(text: &str) -> bool {
         }),
         // The old server may know more statements than this parser.
         Err(_) => {
-            let mut words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+            let mut words =
+                text.split(|character: char| !character.is_alphanumeric() && character != '_');
             let is_into = |word: &str| word.eq_ignore_ascii_case("INTO");
-            let begins_well = |statement: &str| {
+            let starts_as_read = |statement: &str| {
                 let word = statement.split_whitespace().next().unwrap_or("SHOW");
                 word.eq_ignore_ascii_case("SELECT") || word.eq_ignore_ascii_case("SHOW")
             };
-            !words.any(is_into) && text.split(';').all(begins_well)
+            !words.any(is_into) && text.split(';').all(starts_as_read)
         }
     }
 }
@@ -173,14 +175,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_writes_is_known_in_every_form() {
+    fn is_read_only_detects_all_writes() {
         for text in [
             "SELECT v FROM m; SHOW DATABASES",
             "explain select v from m",
             "SHOW TAG VALUES WITH KEY = $k",
             "SELECT newer(v) FROM m WHERE x = 'into'; ",
         ] {
-            assert!(is_reading(text), "{text}");
+            assert!(is_read_only(text), "{text}");
         }
         for text in [
             "SELECT v INTO n FROM m",
@@ -192,46 +194,46 @@ mod tests {
             "SHOW $x; DELETE FROM m",
             "/* SHOW */ DROP THING $x",
         ] {
-            assert!(!is_reading(text), "{text}");
-            assert!(!Request::query("d", "", text).is_reading(), "{text}");
+            assert!(!is_read_only(text), "{text}");
+            assert!(!Request::query("d", "", text).is_read_only(), "{text}");
         }
-        let write = |method: &str, target: &str| Request {
+        let request = |method: &str, target: &str| Request {
             method: method.to_string(),
             target: target.to_string(),
             ..Request::default()
         };
-        assert!(!write("POST", "/write?db=d").is_reading());
-        assert!(!write("DELETE", "/api/v2/buckets/1").is_reading());
-        assert!(write("POST", "/api/v1/prom/read?db=d").is_reading());
+        assert!(!request("POST", "/write?db=d").is_read_only());
+        assert!(!request("DELETE", "/api/v2/buckets/1").is_read_only());
+        assert!(request("POST", "/api/v1/prom/read?db=d").is_read_only());
         let file = Request {
             body: b"--x\r\nDROP DATABASE d".to_vec(),
-            ..write("POST", "/query")
+            ..request("POST", "/query")
         };
-        assert!(!file.is_reading());
+        assert!(!file.is_read_only());
     }
 
     #[test]
-    fn statements_are_found_and_replaced_where_they_are() {
-        let asked = Request::query("my db", "ms", "SHOW DATABASES; SHOW USERS");
+    fn statements_are_replaced_in_url_and_form() {
+        let get_request = Request::query("my db", "ms", "SHOW DATABASES; SHOW USERS");
         assert_eq!(
-            asked.target,
+            get_request.target,
             "/query?db=my+db&epoch=ms&q=SHOW+DATABASES%3B+SHOW+USERS"
         );
         assert_eq!(
-            asked.with_statements("a=b").statements().as_deref(),
+            get_request.with_statements("a=b").statements().as_deref(),
             Some("a=b")
         );
-        let posted = Request {
+        let post_request = Request {
             method: "POST".to_string(),
             target: "/query?db=d".to_string(),
-            headers: vec![("Content-Type".to_string(), FORM.to_string())],
+            headers: vec![("Content-Type".to_string(), FORM_CONTENT_TYPE.to_string())],
             body: b"q=SHOW+USERS&x=1".to_vec(),
             ..Request::default()
         };
-        assert_eq!(posted.statements().as_deref(), Some("SHOW USERS"));
-        let other = posted.with_statements("SHOW X");
+        assert_eq!(post_request.statements().as_deref(), Some("SHOW USERS"));
+        let replaced = post_request.with_statements("SHOW X");
         assert_eq!(
-            (&*other.target, &*other.body),
+            (&*replaced.target, &*replaced.body),
             ("/query?db=d", &b"q=SHOW+X&x=1"[..])
         );
     }

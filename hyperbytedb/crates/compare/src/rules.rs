@@ -11,26 +11,27 @@ mod show;
 use serde::Serialize;
 
 use crate::difference::Difference;
-use crate::verdict::Asked;
+use crate::verdict::Exchange;
 pub(crate) use show::SERIES_OF_OTHER_POLICIES;
 
 /// A harmless difference.
 #[derive(Debug, Serialize)]
-pub struct Rule {
+pub struct HarmlessRule {
     /// The anchor of its row in `docs/compatibility.md`.
     pub id: &'static str,
-    pub sentence: &'static str,
+    #[serde(rename = "sentence")]
+    pub description: &'static str,
     #[serde(skip)]
-    explains: fn(&Asked, &Difference) -> bool,
+    explains: fn(&Exchange, &Difference) -> bool,
 }
 
-impl PartialEq for Rule {
+impl PartialEq for HarmlessRule {
     fn eq(&self, other: &Self) -> bool {
         self.id == other.id
     }
 }
 
-impl Rule {
+impl HarmlessRule {
     /// The page that describes the difference.
     #[must_use]
     pub fn link(&self) -> String {
@@ -38,23 +39,23 @@ impl Rule {
     }
 }
 
-impl Rule {
+impl HarmlessRule {
     /// Returns true if the rule assumes that several series have equal timestamps, which a per-series query verifies.
     #[must_use]
-    pub fn supposes_ties(&self) -> bool {
+    pub fn assumes_ties(&self) -> bool {
         ["points-of-one-time", "first-last-of-one-time"].contains(&self.id)
     }
 }
 
 /// All rules.
-pub fn rules() -> impl Iterator<Item = &'static Rule> {
+pub fn rules() -> impl Iterator<Item = &'static HarmlessRule> {
     select::RULES.iter().chain(show::RULES).chain(http::RULES)
 }
 
 /// The first rule that explains a difference.
 #[must_use]
-pub fn explain(asked: &Asked, difference: &Difference) -> Option<&'static Rule> {
-    rules().find(|rule| (rule.explains)(asked, difference))
+pub fn explain(exchange: &Exchange, difference: &Difference) -> Option<&'static HarmlessRule> {
+    rules().find(|rule| (rule.explains)(exchange, difference))
 }
 
 #[cfg(test)]
@@ -64,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_rule_has_its_row_in_the_manual() {
+    fn rule_ids_match_compatibility_page_anchors() {
         let page = include_str!("../../../../docs/compatibility.md");
         let anchors = page.split("<a id=\"").skip(1);
         let anchors: Vec<&str> = anchors.filter_map(|rest| rest.split('"').next()).collect();

@@ -2,14 +2,14 @@
 
 /// A query, a panel or a file that was not compared.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Skipped {
+pub struct SkippedInput {
     pub name: String,
     /// Empty if there is none to show.
     pub query: String,
     pub reason: String,
 }
 
-impl Skipped {
+impl SkippedInput {
     pub fn new(name: impl Into<String>, query: impl Into<String>, reason: impl ToString) -> Self {
         Self {
             name: name.into(),

@@ -8,17 +8,17 @@ use regex::Regex;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::difference::{Difference, Kind};
-use crate::document::{Document, StatementResult};
+use crate::difference::{Difference, DifferenceKind};
+use crate::document::{ResponseBody, StatementResult};
 use crate::request::{Reply, Request};
-use crate::rules::{self, Rule};
+use crate::rules::{self, HarmlessRule};
 use crate::table;
 
 #[cfg(test)]
 mod tests;
 
 /// The maximum number of differences that are retained per response.
-const DIFFERENCES_MAX: usize = 20;
+const MAX_DIFFERENCES: usize = 20;
 
 /// The result of comparing two replies.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -26,7 +26,7 @@ const DIFFERENCES_MAX: usize = 20;
 pub enum Verdict {
     Same,
     /// They differ only as these rules say.
-    Harmless(Vec<&'static Rule>),
+    Harmless(Vec<&'static HarmlessRule>),
     /// The first differences that no rule explains.
     Differs(Vec<Difference>),
     /// The old server returns a different response each time.
@@ -50,7 +50,7 @@ impl Verdict {
 }
 
 /// A request and both replies, for rules.
-pub struct Asked<'a> {
+pub struct Exchange<'a> {
     pub request: &'a Request,
     pub old: &'a Reply,
     pub new: &'a Reply,
@@ -59,18 +59,18 @@ pub struct Asked<'a> {
 }
 
 /// Collects differences and what explains them.
-pub(crate) struct Found<'a> {
-    asked: Asked<'a>,
-    rules: Vec<&'static Rule>,
+pub(crate) struct DifferenceCollector<'a> {
+    exchange: Exchange<'a>,
+    rules: Vec<&'static HarmlessRule>,
     differences: Vec<Difference>,
 }
 
-impl Found<'_> {
+impl DifferenceCollector<'_> {
     pub(crate) fn add(&mut self, difference: Difference) {
-        match rules::explain(&self.asked, &difference) {
+        match rules::explain(&self.exchange, &difference) {
             Some(rule) if self.rules.contains(&rule) => {}
             Some(rule) => self.rules.push(rule),
-            None if self.differences.len() < DIFFERENCES_MAX => self.differences.push(difference),
+            None if self.differences.len() < MAX_DIFFERENCES => self.differences.push(difference),
             None => {}
         }
     }
@@ -87,16 +87,19 @@ impl Found<'_> {
 /// Compares the replies of two servers to the same request.
 #[must_use]
 pub fn compare(request: &Request, old: &Reply, new: &Reply) -> Verdict {
-    let (old_document, new_document) = (Document::of(old), Document::of(new));
-    let (old_text, new_text) = (told(old, &old_document), told(new, &new_document));
+    let (old_document, new_document) = (ResponseBody::parse(old), ResponseBody::parse(new));
+    let (old_text, new_text) = (
+        summarize_reply(old, &old_document),
+        summarize_reply(new, &new_document),
+    );
     if old.status >= 500 && new.status >= 500 && old_text != new_text {
         return Verdict::BothFailed;
     }
     let statements = request
         .statements()
         .and_then(|text| parse_query(&text).ok());
-    let mut found = Found {
-        asked: Asked {
+    let mut collector = DifferenceCollector {
+        exchange: Exchange {
             request,
             old,
             new,
@@ -106,103 +109,105 @@ pub fn compare(request: &Request, old: &Reply, new: &Reply) -> Verdict {
         differences: Vec::new(),
     };
     if old.status == new.status {
-        compare_heads(&mut found, old, new);
-        compare_documents(&mut found, old_document, new_document);
+        compare_headers(&mut collector, old, new);
+        compare_documents(&mut collector, old_document, new_document);
     } else {
         // All other differences follow from the status.
-        found.add(Difference::new(
-            Kind::Status,
+        collector.add(Difference::new(
+            DifferenceKind::Status,
             "status",
             old_text.into(),
             new_text.into(),
         ));
     }
-    found.into_verdict()
+    collector.into_verdict()
 }
 
 /// The status and the beginning of the body.
-fn told(reply: &Reply, document: &Document) -> String {
+fn summarize_reply(reply: &Reply, document: &ResponseBody) -> String {
     let text = match document {
-        Document::Error(error) => plain(error),
-        Document::Json(value) => value.to_string(),
-        Document::Bytes(bytes) => String::from_utf8_lossy(bytes).trim().to_string(),
-        Document::Empty | Document::Results(_) => String::new(),
+        ResponseBody::Error(error) => normalize_error(error),
+        ResponseBody::Json(value) => value.to_string(),
+        ResponseBody::Bytes(bytes) => String::from_utf8_lossy(bytes).trim().to_string(),
+        ResponseBody::Empty | ResponseBody::Results(_) => String::new(),
     };
     let text: String = text.chars().take(200).collect();
     format!("{} {text}", reply.status).trim_end().to_string()
 }
 
-fn compare_heads(found: &mut Found, old: &Reply, new: &Reply) {
+fn compare_headers(collector: &mut DifferenceCollector, old: &Reply, new: &Reply) {
     let mut check = |kind, name: &str, is_same: fn(&str, &str) -> bool| {
         let (old, new) = (old.header(name), new.header(name));
         if !is_same(old, new) {
-            found.add(Difference::new(kind, name, old.into(), new.into()));
+            collector.add(Difference::new(kind, name, old.into(), new.into()));
         }
     };
-    check(Kind::ContentType, "Content-Type", |old, new| {
+    check(DifferenceKind::ContentType, "Content-Type", |old, new| {
         // UTF-8 is what JSON has anyway.
-        let bare = |kind: &str| {
-            let kind = kind.replace(' ', "").to_ascii_lowercase();
-            kind.replace("application/json;charset=utf-8", "application/json")
+        let normalize = |content_type: &str| {
+            let content_type = content_type.replace(' ', "").to_ascii_lowercase();
+            content_type.replace("application/json;charset=utf-8", "application/json")
         };
-        bare(old) == bare(new)
+        normalize(old) == normalize(new)
     });
     // Clients choose their API based on this header.
-    check(Kind::Version, "X-Influxdb-Version", |old, new| {
+    check(DifferenceKind::Version, "X-Influxdb-Version", |old, new| {
         !old.starts_with("1.") || new.starts_with("1.")
     });
-    check(Kind::RetryAfter, "Retry-After", |old, new| {
+    check(DifferenceKind::RetryAfter, "Retry-After", |old, new| {
         old.is_empty() == new.is_empty()
     });
 }
 
-fn compare_documents(found: &mut Found, old: Document, new: Document) {
+fn compare_documents(collector: &mut DifferenceCollector, old: ResponseBody, new: ResponseBody) {
     match (old, new) {
-        (Document::Results(old), Document::Results(new)) => compare_results(found, old, new),
-        (Document::Error(old), Document::Error(new)) => {
-            compare_errors(found, "error", 0, Some(&old), Some(&new));
+        (ResponseBody::Results(old), ResponseBody::Results(new)) => {
+            compare_results(collector, old, new)
         }
-        (Document::Json(old), Document::Json(new)) => {
-            if !has_own_state(found.asked.request.path()) {
-                compare_json(found, "", &old, &new);
+        (ResponseBody::Error(old), ResponseBody::Error(new)) => {
+            compare_errors(collector, "error", 0, Some(&old), Some(&new));
+        }
+        (ResponseBody::Json(old), ResponseBody::Json(new)) => {
+            if !is_server_specific_path(collector.exchange.request.path()) {
+                compare_json(collector, "", &old, &new);
             }
         }
         (old, new) if old == new => {}
         (old, new) => {
-            let shown = |document: &Document| match document {
-                Document::Results(_) => "the results of statements".into(),
-                Document::Empty => Value::Null,
-                Document::Error(error) => Value::from(error.as_str()),
-                Document::Json(value) => value.clone(),
-                Document::Bytes(bytes) => {
+            let summarize = |document: &ResponseBody| match document {
+                ResponseBody::Results(_) => "the results of statements".into(),
+                ResponseBody::Empty => Value::Null,
+                ResponseBody::Error(error) => Value::from(error.as_str()),
+                ResponseBody::Json(value) => value.clone(),
+                ResponseBody::Bytes(bytes) => {
                     String::from_utf8_lossy(&bytes[..bytes.len().min(200)]).into()
                 }
             };
-            found.add(Difference::new(
-                Kind::Content,
+            collector.add(Difference::new(
+                DifferenceKind::Content,
                 "body",
-                shown(&old),
-                shown(&new),
+                summarize(&old),
+                summarize(&new),
             ));
         }
     }
 }
 
 /// Returns true for endpoints whose counters and addresses are specific to one server.
-fn has_own_state(path: &str) -> bool {
+fn is_server_specific_path(path: &str) -> bool {
     ["/debug/vars", "/debug/requests", "/metrics"]
         .iter()
-        .any(|own| path.ends_with(own))
+        .any(|suffix| path.ends_with(suffix))
 }
 
 /// Clients read the keys they know, so extra keys are not a difference.
-fn compare_json(found: &mut Found, path: &str, old: &Value, new: &Value) {
+fn compare_json(collector: &mut DifferenceCollector, path: &str, old: &Value, new: &Value) {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
             for (key, old) in old {
                 let path = format!("{path}.{key}");
                 compare_json(
-                    found,
+                    collector,
                     path.trim_start_matches('.'),
                     old,
                     new.get(key).unwrap_or(&Value::Null),
@@ -212,8 +217,8 @@ fn compare_json(found: &mut Found, path: &str, old: &Value, new: &Value) {
         (Value::String(old), Value::String(new))
             if path == "version" && old.starts_with("1.") && new.starts_with("1.") => {}
         _ if old == new => {}
-        _ => found.add(Difference::new(
-            Kind::Content,
+        _ => collector.add(Difference::new(
+            DifferenceKind::Content,
             path,
             old.clone(),
             new.clone(),
@@ -221,72 +226,86 @@ fn compare_json(found: &mut Found, path: &str, old: &Value, new: &Value) {
     }
 }
 
-fn compare_results(found: &mut Found, old: Vec<StatementResult>, new: Vec<StatementResult>) {
+fn compare_results(
+    collector: &mut DifferenceCollector,
+    old: Vec<StatementResult>,
+    new: Vec<StatementResult>,
+) {
     if old.len() != new.len() {
-        found.add(Difference::new(
-            Kind::Statements,
+        collector.add(Difference::new(
+            DifferenceKind::Statements,
             "results",
             old.len().into(),
             new.len().into(),
         ));
     }
-    let is_typed = found.asked.old.header("content-type").contains("msgpack");
-    for (at, (mut old, mut new)) in old.into_iter().zip(new).enumerate() {
-        if found.asked.statements.get(at) == Some(&Statement::ShowDatabases) {
-            let ignored = &found.asked.request.ignored_databases;
+    let is_typed = collector
+        .exchange
+        .old
+        .header("content-type")
+        .contains("msgpack");
+    for (index, (mut old, mut new)) in old.into_iter().zip(new).enumerate() {
+        if collector.exchange.statements.get(index) == Some(&Statement::ShowDatabases) {
+            let ignored = &collector.exchange.request.ignored_databases;
             for series in old.series.iter_mut().chain(&mut new.series) {
                 let is_ignored = |cell: &Value| ignored.iter().any(|name| cell == name);
                 series.values.retain(|row| !row.iter().any(is_ignored));
             }
         }
-        let path = format!("results[{at}]");
-        if found.asked.statements.get(at).is_some_and(tells_own_state) && old.error == new.error {
+        let path = format!("results[{index}]");
+        if collector
+            .exchange
+            .statements
+            .get(index)
+            .is_some_and(is_server_specific_statement)
+            && old.error == new.error
+        {
             continue;
         }
         if old.error.is_some() || new.error.is_some() {
             compare_errors(
-                found,
+                collector,
                 &format!("{path}.error"),
-                at,
+                index,
                 old.error.as_deref(),
                 new.error.as_deref(),
             );
             continue;
         }
-        let mut differ = |kind, part: &str, old: Value, new: Value| {
+        let mut compare_member = |kind, member: &str, old: Value, new: Value| {
             if old != new {
-                let path = format!("{path}.{part}");
-                let statement = at;
-                found.add(Difference {
-                    statement,
+                let path = format!("{path}.{member}");
+                let statement_index = index;
+                collector.add(Difference {
+                    statement_index,
                     ..Difference::new(kind, &path, old, new)
                 });
             }
         };
-        differ(
-            Kind::Partial,
+        compare_member(
+            DifferenceKind::Partial,
             "partial",
             old.partial.into(),
             new.partial.into(),
         );
-        differ(
-            Kind::Messages,
+        compare_member(
+            DifferenceKind::Messages,
             "messages",
             old.messages.into(),
             new.messages.into(),
         );
-        let place = table::Place {
+        let context = table::TableContext {
             path,
-            statement: at,
+            statement_index: index,
             is_typed,
-            has_values: !found.asked.request.is_moving,
+            compares_values: !collector.exchange.request.is_volatile,
         };
-        table::compare_series(found, &place, &old.series, &new.series);
+        table::compare_series(collector, &context, &old.series, &new.series);
     }
 }
 
 /// Statements about the server itself: what runs on it, its shards, its plans.
-fn tells_own_state(statement: &Statement) -> bool {
+fn is_server_specific_statement(statement: &Statement) -> bool {
     matches!(
         statement,
         Statement::ShowQueries
@@ -299,28 +318,28 @@ fn tells_own_state(statement: &Statement) -> bool {
 }
 
 fn compare_errors(
-    found: &mut Found,
+    collector: &mut DifferenceCollector,
     path: &str,
-    statement: usize,
+    statement_index: usize,
     old: Option<&str>,
     new: Option<&str>,
 ) {
-    if old.map(plain) != new.map(plain) {
-        let difference = Difference::new(Kind::Error, path, old.into(), new.into());
-        found.add(Difference {
-            statement,
+    if old.map(normalize_error) != new.map(normalize_error) {
+        let difference = Difference::new(DifferenceKind::Error, path, old.into(), new.into());
+        collector.add(Difference {
+            statement_index,
             ..difference
         });
     }
 }
 
 /// An error without what differs from request to request and from server to server: ids and addresses.
-fn plain(error: &str) -> String {
-    static OWN: LazyLock<Option<Regex>> = LazyLock::new(|| {
+fn normalize_error(error: &str) -> String {
+    static ID_OR_ADDRESS: LazyLock<Option<Regex>> = LazyLock::new(|| {
         Regex::new(r"(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(\d{1,3}\.){3}\d{1,3}(:\d+)?|\[[0-9a-f:]+\]:\d+|localhost:\d+").ok()
     });
-    match &*OWN {
-        Some(own) => own.replace_all(error, "…").into_owned(),
+    match &*ID_OR_ADDRESS {
+        Some(pattern) => pattern.replace_all(error, "…").into_owned(),
         None => error.to_string(),
     }
 }

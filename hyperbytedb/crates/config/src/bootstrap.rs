@@ -9,7 +9,7 @@ pub const USERS: [(&str, &str); 3] = [
 
 /// Returns true if a variable without the prefix `INFLUXDB_` is meant for the first start, not for the configuration.
 #[must_use]
-pub fn is_for_start(variable: &str) -> bool {
+pub fn is_first_start_variable(variable: &str) -> bool {
     let name = variable.strip_suffix("_FILE").unwrap_or(variable);
     let name = name.strip_suffix("_PASSWORD").unwrap_or(name);
     let mut users = USERS.iter();

@@ -5,43 +5,43 @@ mod rules;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use proto::config::mistake_in;
+use proto::config::describe_toml_error;
 use toml::{Table, Value};
 
-use self::rules::Form::{
-    self, Address, Limit, LogFormat, Mebibytes, Milliseconds, Same, Seconds, Size, Socket, Span,
-    Sync, Wait,
-};
+use self::rules::ConversionRule::{self, Ignored, MapsTo, UnsupportedUnless};
 use self::rules::RULES;
-use self::rules::Rule::{self, Idle, Is, Unless};
+use self::rules::ValueConversion::{
+    self, ByteSize, DurationText, FsyncDelay, HostAndPort, Limit, LogFormat, Mebibytes,
+    Milliseconds, Seconds, SocketAddress, TimeoutMs, Unchanged,
+};
 use super::Config;
 
 /// InfluxDB services that have no equivalent. They are reported only if they are enabled.
-const SERVICES: &[&str] = &["graphite", "collectd", "opentsdb"];
+const UNSUPPORTED_SERVICES: &[&str] = &["graphite", "collectd", "opentsdb"];
 
 /// A cache limit below this many MiB also sets the flush threshold.
-const FLUSHED: i64 = 128;
+const SMALL_CACHE_MB: i64 = 128;
 /// The body size limit that replaces InfluxDB's "no limit".
-const ANY_BODY_BYTES: i64 = 256 << 20;
+const UNLIMITED_BODY_BYTES: i64 = 256 << 20;
 
 /// A converted configuration.
 #[derive(Debug, Default)]
-pub struct Converted {
+pub struct ConvertedConfig {
     /// The resulting HyperbyteDB settings.
-    pub ours: Table,
+    pub settings: Table,
     /// Keys that are set here because InfluxDB's default for them differs from ours.
     pub added: Vec<String>,
     /// Keys that have no effect here, with the reason.
-    pub idle: Vec<String>,
+    pub ignored: Vec<String>,
     /// Keys that affect InfluxDB's behaviour and have no equivalent here.
-    pub unmatched: Vec<String>,
+    pub unsupported: Vec<String>,
 }
 
-impl Converted {
+impl ConvertedConfig {
     /// The text of the converted configuration file.
     #[must_use]
-    pub fn toml(&self) -> String {
-        toml::to_string(&self.ours).unwrap_or_default()
+    pub fn to_toml(&self) -> String {
+        toml::to_string(&self.settings).unwrap_or_default()
     }
 }
 
@@ -49,42 +49,45 @@ impl Converted {
 ///
 /// # Errors
 /// When the text is not valid TOML.
-pub fn convert(text: &str) -> Result<Converted, String> {
-    let table = text.parse().map_err(|error| mistake_in(text, &error))?;
+pub fn convert(text: &str) -> Result<ConvertedConfig, String> {
+    let table = text
+        .parse()
+        .map_err(|error| describe_toml_error(text, &error))?;
     let mut converted = convert_layers(&[&table]);
-    listen_as_influxdb(&mut converted);
+    add_default_bind_addresses(&mut converted);
     Ok(converted)
 }
 
 /// InfluxDB listens on all addresses unless its file names one.
-fn listen_as_influxdb(converted: &mut Converted) {
-    let listens = |section: &str| {
-        let keys = converted.ours.get(section).and_then(Value::as_table);
+fn add_default_bind_addresses(converted: &mut ConvertedConfig) {
+    let listener_state = |section: &str| {
+        let keys = converted.settings.get(section).and_then(Value::as_table);
         let key = |name: &str| keys.and_then(|keys| keys.get(name));
         (
             key("bind_address").is_some(),
             key("enabled") == Some(&Value::Boolean(true)),
         )
     };
-    let (http, (udp, has_udp)) = (listens("server").0, listens("udp"));
-    for (is_missing, theirs, ours, address) in [
+    let (has_http_address, (has_udp_address, is_udp_enabled)) =
+        (listener_state("server").0, listener_state("udp"));
+    for (is_missing, influxdb_key, target_key, address) in [
         (
-            !http,
+            !has_http_address,
             "bind-address of [http]",
             "server.bind_address",
             "0.0.0.0",
         ),
         (
-            has_udp && !udp,
+            is_udp_enabled && !has_udp_address,
             "bind-address of [[udp]]",
             "udp.bind_address",
             "0.0.0.0:8089",
         ),
     ] {
         if is_missing {
-            put(&mut converted.ours, ours, address);
+            set_key(&mut converted.settings, target_key, address);
             converted.added.push(format!(
-                "{theirs} is not given, so InfluxDB listens on all addresses; {ours} = {address:?} does the \
+                "{influxdb_key} is not given, so InfluxDB listens on all addresses; {target_key} = {address:?} does the \
                  same"
             ));
         }
@@ -92,80 +95,85 @@ fn listen_as_influxdb(converted: &mut Converted) {
 }
 
 /// The section and key that an environment variable sets. `variable` excludes the prefix `INFLUXDB_`.
-pub fn key_of_variable(variable: &str) -> Option<(&'static str, &str)> {
-    let upper = |text: &str| text.replace(['-', '.'], "_").to_uppercase();
-    let in_section = |section: &str| match section {
+pub fn key_for_variable(variable: &str) -> Option<(&'static str, &str)> {
+    let to_variable_name = |text: &str| text.replace(['-', '.'], "_").to_uppercase();
+    let strip_section = |section: &str| match section {
         "" => Some(variable),
-        section => variable.strip_prefix(&upper(section))?.strip_prefix('_'),
+        section => variable
+            .strip_prefix(&to_variable_name(section))?
+            .strip_prefix('_'),
     };
     let mut rules = RULES.iter();
-    let named = rules.find(|(section, name, _)| in_section(section) == Some(&upper(name)));
-    if let Some((section, name, _)) = named {
+    let exact_rule =
+        rules.find(|(section, name, _)| strip_section(section) == Some(&to_variable_name(name)));
+    if let Some((section, name, _)) = exact_rule {
         return Some((section, name));
     }
     let mut rules = RULES.iter().filter(|(_, name, _)| *name == "*");
-    rules.find_map(|(section, _, _)| Some((*section, in_section(section)?)))
+    rules.find_map(|(section, _, _)| Some((*section, strip_section(section)?)))
 }
 
 /// The keys of several tables of InfluxDB's settings, each with its section. Later tables override earlier ones.
-pub(super) fn flat_layers(layers: &[&Table]) -> BTreeMap<String, Value> {
-    layers.iter().flat_map(|layer| flat("", layer)).collect()
+pub(super) fn flatten_layers(layers: &[&Table]) -> BTreeMap<String, Value> {
+    layers.iter().flat_map(|layer| flatten("", layer)).collect()
 }
 
 /// Converts tables of InfluxDB's settings, of which later ones override earlier ones.
-pub(super) fn convert_layers(layers: &[&Table]) -> Converted {
-    let (mut ours, mut converted) = (Table::new(), Converted::default());
-    for (key, value) in flat_layers(layers) {
+pub(super) fn convert_layers(layers: &[&Table]) -> ConvertedConfig {
+    let (mut settings, mut converted) = (Table::new(), ConvertedConfig::default());
+    for (key, value) in flatten_layers(layers) {
         let section = key.split('.').next().unwrap_or_default();
-        if SERVICES.contains(&section) {
+        if UNSUPPORTED_SERVICES.contains(&section) {
             if key == format!("{section}.enabled") && value.as_bool() == Some(true) {
-                converted.unmatched.push(format!(
+                converted.unsupported.push(format!(
                     "{key}: this protocol is not supported; use Telegraf to receive it"
                 ));
             }
             continue;
         }
-        let told = told(&value);
-        match rule_of(&key) {
-            Some(Is(name, form)) => {
-                if !take(&mut ours, name, *form, &value) {
+        let displayed = display_value(&value);
+        match find_rule(&key) {
+            Some(MapsTo(name, form)) => {
+                if !convert_key(&mut settings, name, *form, &value) {
                     converted
-                        .unmatched
-                        .push(format!("{key} = {told}: invalid value"));
+                        .unsupported
+                        .push(format!("{key} = {displayed}: invalid value"));
                 }
             }
-            Some(Idle(reason)) => converted.idle.push(format!("{key}: {reason}")),
-            Some(Unless(harmless)) if told == *harmless => {}
+            Some(Ignored(reason)) => converted.ignored.push(format!("{key}: {reason}")),
+            Some(UnsupportedUnless(allowed_value)) if displayed == *allowed_value => {}
             // Headers and misspelt keys may hold secrets, so their values are left out.
-            Some(Unless(_)) if key.starts_with("http.headers.") => {
-                converted.unmatched.push(format!("{key}: not supported"));
+            Some(UnsupportedUnless(_)) if key.starts_with("http.headers.") => {
+                converted.unsupported.push(format!("{key}: not supported"));
             }
-            Some(Unless(_)) => converted
-                .unmatched
-                .push(format!("{key} = {told}: not supported")),
+            Some(UnsupportedUnless(_)) => converted
+                .unsupported
+                .push(format!("{key} = {displayed}: not supported")),
             None => converted
-                .unmatched
+                .unsupported
                 .push(format!("{key}: InfluxDB has no such key")),
         }
     }
-    converted
-        .unmatched
-        .extend(layers.iter().flat_map(|layer| further(layer)));
-    leave_out_certificates(&mut ours);
-    hold_a_body(&mut ours);
-    converted.ours = ours;
+    converted.unsupported.extend(
+        layers
+            .iter()
+            .flat_map(|layer| extra_listener_warnings(layer)),
+    );
+    normalize_tls_paths(&mut settings);
+    raise_body_memory_limit(&mut settings);
+    converted.settings = settings;
     converted
 }
 
 /// All keys with their sections, in lower case because InfluxDB ignores case. Of a repeated section, only the first
 /// enabled one is included.
-fn flat(before: &str, table: &Table) -> Vec<(String, Value)> {
+fn flatten(prefix: &str, table: &Table) -> Vec<(String, Value)> {
     let mut keys = Vec::new();
     for (name, value) in table {
-        let key = format!("{before}{}", name.to_lowercase());
+        let key = format!("{prefix}{}", name.to_lowercase());
         let first = || sections(value).first().copied();
         match value.as_table().or_else(first) {
-            Some(inner) => keys.extend(flat(&format!("{key}."), inner)),
+            Some(inner) => keys.extend(flatten(&format!("{key}."), inner)),
             None => keys.push((key, value.clone())),
         }
     }
@@ -176,25 +184,25 @@ fn flat(before: &str, table: &Table) -> Vec<(String, Value)> {
 fn sections(value: &Value) -> Vec<&Table> {
     let list = value.as_array().into_iter().flatten();
     let mut sections: Vec<&Table> = list.filter_map(Value::as_table).collect();
-    sections.sort_by_key(|section| !is_on(section));
+    sections.sort_by_key(|section| !is_enabled(section));
     sections
 }
 
-fn is_on(section: &Table) -> bool {
+fn is_enabled(section: &Table) -> bool {
     section.get("enabled").and_then(Value::as_bool) == Some(true)
 }
 
 /// A warning for each enabled listener after the first of its kind, since only one is supported.
-fn further(given: &Table) -> Vec<String> {
-    let mut named = Vec::new();
-    for (name, value) in given {
+fn extra_listener_warnings(table: &Table) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (name, value) in table {
         for section in sections(value)
             .into_iter()
             .skip(1)
-            .filter(|section| is_on(section))
+            .filter(|section| is_enabled(section))
         {
-            let key = |key: &str| section.get(key).map(told).unwrap_or_default();
-            named.push(format!(
+            let key = |key: &str| section.get(key).map(display_value).unwrap_or_default();
+            warnings.push(format!(
                 "another [[{name}]] (bind-address {:?}, database {:?}): only one is supported; use Telegraf \
                  for the other",
                 key("bind-address"),
@@ -202,29 +210,29 @@ fn further(given: &Table) -> Vec<String> {
             ));
         }
     }
-    named
+    warnings
 }
 
-fn rule_of(key: &str) -> Option<&'static Rule> {
+fn find_rule(key: &str) -> Option<&'static ConversionRule> {
     let (section, name) = key.rsplit_once('.').unwrap_or(("", key));
-    let find = |wanted: &str| {
+    let find = |rule_name: &str| {
         let mut rules = RULES.iter();
-        rules.find(|(of, name, _)| *of == section && *name == wanted)
+        rules.find(|(rule_section, name, _)| *rule_section == section && *name == rule_name)
     };
-    let found = find(name).or_else(|| find("*"));
-    found.map(|(_, _, rule)| rule)
+    let entry = find(name).or_else(|| find("*"));
+    entry.map(|(_, _, rule)| rule)
 }
 
-fn told(value: &Value) -> String {
+fn display_value(value: &Value) -> String {
     value
         .as_str()
         .map_or_else(|| value.to_string(), str::to_string)
 }
 
 /// Sets a key, given as `section.name`.
-pub fn put(ours: &mut Table, key: &str, value: impl Into<Value>) {
+pub fn set_key(settings: &mut Table, key: &str, value: impl Into<Value>) {
     let (section, name) = key.rsplit_once('.').unwrap_or(("", key));
-    let section = ours
+    let section = settings
         .entry(section)
         .or_insert_with(|| Value::Table(Table::new()));
     if let Some(section) = section.as_table_mut() {
@@ -242,23 +250,23 @@ pub(super) fn parse_bool(text: &str) -> Option<bool> {
 }
 
 /// Converts a value to the type of the target key, since environment variables are always strings.
-fn typed(key: &str, value: &Value) -> Value {
+fn coerce(key: &str, value: &Value) -> Value {
     let (section, name) = key.rsplit_once('.').unwrap_or(("", key));
     let defaults = Table::try_from(Config::default()).unwrap_or_default();
     let default = defaults.get(section).and_then(|keys| keys.get(name));
     let text = value.as_str().unwrap_or_default();
-    let typed = match default {
+    let coerced = match default {
         Some(Value::Boolean(_)) => parse_bool(text).map(Value::from),
         Some(Value::Integer(_)) => text.parse::<i64>().ok().map(Value::from),
         _ => None,
     };
-    typed.unwrap_or_else(|| value.clone())
+    coerced.unwrap_or_else(|| value.clone())
 }
 
 /// Converts a value and sets the target key. Returns false if the value is invalid.
-fn take(ours: &mut Table, key: &str, form: Form, value: &Value) -> bool {
+fn convert_key(settings: &mut Table, key: &str, form: ValueConversion, value: &Value) -> bool {
     let value = &match value {
-        Value::String(_) if matches!(form, Same | Limit) => typed(key, value),
+        Value::String(_) if matches!(form, Unchanged | Limit) => coerce(key, value),
         _ => value.clone(),
     };
     // Zero needs no unit.
@@ -269,34 +277,34 @@ fn take(ours: &mut Table, key: &str, form: Form, value: &Value) -> bool {
         let nanoseconds = number.or_else(|| influxql::parse_duration(value.as_str()?).ok())?;
         Some(Duration::from_nanos(u64::try_from(nanoseconds).ok()?))
     };
-    let number = |time: Duration, unit: u128| i64::try_from(time.as_nanos().div_ceil(unit)).ok();
-    let taken: Option<Value> = match form {
-        Same => Some(value.clone()),
+    let in_units = |time: Duration, unit: u128| i64::try_from(time.as_nanos().div_ceil(unit)).ok();
+    let converted: Option<Value> = match form {
+        Unchanged => Some(value.clone()),
         Limit if value.as_integer() == Some(0) => return true,
         Limit => value.as_integer().map(Value::from),
-        Size => bytes_of(value).map(|bytes| match bytes {
-            0 => ANY_BODY_BYTES.into(),
+        ByteSize => parse_size(value).map(|bytes| match bytes {
+            0 => UNLIMITED_BODY_BYTES.into(),
             bytes => bytes.into(),
         }),
-        Span if is_zero => return true,
-        Span => duration().and_then(|time| {
+        DurationText if is_zero => return true,
+        DurationText => duration().and_then(|time| {
             let nanoseconds = i64::try_from(time.as_nanos()).ok()?;
             Some(influxql::format_duration(nanoseconds).into())
         }),
-        Mebibytes if bytes_of(value) == Some(0) => return true,
-        Mebibytes => bytes_of(value).map(|bytes| {
+        Mebibytes if parse_size(value) == Some(0) => return true,
+        Mebibytes => parse_size(value).map(|bytes| {
             let mebibytes = (bytes >> 20).max(1);
-            if mebibytes < FLUSHED {
-                put(ours, "flush.wal_size_threshold_mb", mebibytes);
+            if mebibytes < SMALL_CACHE_MB {
+                set_key(settings, "flush.wal_size_threshold_mb", mebibytes);
             }
             mebibytes.into()
         }),
         Seconds => duration()
-            .and_then(|time| number(time, 1_000_000_000))
+            .and_then(|time| in_units(time, 1_000_000_000))
             .map(Value::from),
-        Wait if duration() == Some(Duration::ZERO) => return true,
-        Milliseconds | Wait => duration()
-            .and_then(|time| number(time, 1_000_000))
+        TimeoutMs if duration() == Some(Duration::ZERO) => return true,
+        Milliseconds | TimeoutMs => duration()
+            .and_then(|time| in_units(time, 1_000_000))
             .map(Value::from),
         LogFormat => Some(
             if value.as_str() == Some("json") {
@@ -306,32 +314,32 @@ fn take(ours: &mut Table, key: &str, form: Form, value: &Value) -> bool {
             }
             .into(),
         ),
-        Sync => duration().map(|time| match time.as_nanos() {
+        FsyncDelay => duration().map(|time| match time.as_nanos() {
             0 => "always".into(),
             _ => {
-                let every = number(time, 1_000_000).unwrap_or(i64::MAX);
-                put(ours, "wal.sync_interval_ms", every);
+                let interval_ms = in_units(time, 1_000_000).unwrap_or(i64::MAX);
+                set_key(settings, "wal.sync_interval_ms", interval_ms);
                 "interval".into()
             }
         }),
-        Socket => address_of(value).map(|(host, port)| match host.contains(':') {
+        SocketAddress => parse_address(value).map(|(host, port)| match host.contains(':') {
             true => format!("[{host}]:{port}").into(),
             false => format!("{host}:{port}").into(),
         }),
-        Address => address_of(value).map(|(host, port)| {
-            put(ours, "server.port", port);
+        HostAndPort => parse_address(value).map(|(host, port)| {
+            set_key(settings, "server.port", port);
             host.into()
         }),
     };
-    let is_understood = taken.is_some();
-    if let Some(taken) = taken {
-        put(ours, key, taken);
+    let is_valid = converted.is_some();
+    if let Some(converted) = converted {
+        set_key(settings, key, converted);
     }
-    is_understood
+    is_valid
 }
 
 /// Parses a size from a number or a string. `50m` and `1GiB` use binary units, `50MB` a decimal one.
-fn bytes_of(value: &Value) -> Option<i64> {
+fn parse_size(value: &Value) -> Option<i64> {
     let Some(text) = value.as_str() else {
         return value.as_integer();
     };
@@ -355,7 +363,7 @@ fn bytes_of(value: &Value) -> Option<i64> {
 }
 
 /// Parses `host:port`. An empty host, as in `:8086`, means all addresses.
-fn address_of(value: &Value) -> Option<(String, i64)> {
+fn parse_address(value: &Value) -> Option<(String, i64)> {
     let (host, port) = value.as_str()?.rsplit_once(':')?;
     let host = match host.trim_matches(['[', ']']) {
         "" => "0.0.0.0",
@@ -367,25 +375,25 @@ fn address_of(value: &Value) -> Option<(String, i64)> {
 
 /// Raises the memory limit for request bodies so that it holds at least one body, both as sent and decompressed (up to
 /// ten times as large). InfluxDB has no such limit.
-fn hold_a_body(ours: &mut Table) {
-    let server = ours.get("server").and_then(Value::as_table);
+fn raise_body_memory_limit(settings: &mut Table) {
+    let server = settings.get("server").and_then(Value::as_table);
     let body = server.and_then(|server| server.get("max_body_size_bytes")?.as_integer());
     let Some(body) = body else {
         return;
     };
-    let (needed, usual) = (
+    let (needed, default_mb) = (
         body.saturating_mul(11),
         Config::default().server.body_memory_max_mb,
     );
     let mebibytes = (needed >> 20) + 1;
-    if usize::try_from(mebibytes).is_ok_and(|mebibytes| mebibytes > usual) {
-        put(ours, "server.body_memory_max_mb", mebibytes);
+    if usize::try_from(mebibytes).is_ok_and(|mebibytes| mebibytes > default_mb) {
+        set_key(settings, "server.body_memory_max_mb", mebibytes);
     }
 }
 
 /// With TLS off, InfluxDB's file may name a missing certificate. With TLS on, the key may be in the certificate file.
-fn leave_out_certificates(ours: &mut Table) {
-    let Some(server) = ours.get_mut("server").and_then(Value::as_table_mut) else {
+fn normalize_tls_paths(settings: &mut Table) {
+    let Some(server) = settings.get_mut("server").and_then(Value::as_table_mut) else {
         return;
     };
     if server.get("tls_enabled").and_then(Value::as_bool) != Some(true) {
@@ -405,7 +413,7 @@ fn leave_out_certificates(ours: &mut Table) {
 mod tests {
     use super::*;
 
-    const GIVEN: &str = r#"
+    const INFLUXDB_CONF: &str = r#"
         reporting-enabled = false
         [data]
           dir = "/var/lib/influxdb/data"
@@ -432,25 +440,27 @@ mod tests {
     "#;
 
     #[test]
-    fn a_larger_body_needs_more_memory() {
+    fn large_body_limit_raises_body_memory() {
         let converted = convert("[http]\nbind-address = \"\"\nmax-body-size = 50000000").unwrap();
-        let wanted = "[server]\nmax_body_size_bytes = 50000000\nbody_memory_max_mb = 525";
-        let mut ours = converted.ours;
-        ours["server"]
+        let expected = "[server]\nmax_body_size_bytes = 50000000\nbody_memory_max_mb = 525";
+        let mut settings = converted.settings;
+        settings["server"]
             .as_table_mut()
             .unwrap()
             .remove("bind_address");
-        assert_eq!(ours, wanted.parse::<Table>().unwrap());
+        assert_eq!(settings, expected.parse::<Table>().unwrap());
     }
 
     #[test]
-    fn values_are_read_as_influxdb_reads_them() {
-        let of = |section: &str, key: &str, value: &str| {
+    fn parses_values_like_influxdb() {
+        let convert_one = |section: &str, key: &str, value: &str| {
             let text = format!("[{section}]\n{key} = {value}");
             let converted = convert(&text).unwrap();
-            assert_eq!(converted.unmatched, [""; 0], "{text}");
-            let ours = converted.ours;
-            let keys = ours.iter().flat_map(|(_, keys)| keys.as_table().unwrap());
+            assert_eq!(converted.unsupported, [""; 0], "{text}");
+            let settings = converted.settings;
+            let keys = settings
+                .iter()
+                .flat_map(|(_, keys)| keys.as_table().unwrap());
             let keys = keys.filter(|(name, _)| *name != "bind_address");
             let keys: Vec<String> = keys
                 .map(|(name, value)| format!("{name} = {value}"))
@@ -463,34 +473,40 @@ mod tests {
             ("\"1MiB\"", "1048576"),
             ("\"1.5 MB\"", "1500000"),
         ] {
-            let wanted = format!("max_body_size_bytes = {bytes}");
-            assert_eq!(of("http", "max-body-size", value), wanted);
+            let expected = format!("max_body_size_bytes = {bytes}");
+            assert_eq!(convert_one("http", "max-body-size", value), expected);
         }
-        let any = of("http", "max-body-size", "0");
-        assert!(any.contains("max_body_size_bytes = 268435456"), "{any}");
+        let unlimited = convert_one("http", "max-body-size", "0");
+        assert!(
+            unlimited.contains("max_body_size_bytes = 268435456"),
+            "{unlimited}"
+        );
         assert_eq!(
-            of("data", "cache-max-memory-size", "\"1GiB\""),
+            convert_one("data", "cache-max-memory-size", "\"1GiB\""),
             "cache_max_memory_mb = 1024"
         );
-        assert_eq!(of("data", "cache-max-memory-size", "0"), "");
-        assert_eq!(of("data", "engine", "\"tsm1\""), "");
+        assert_eq!(convert_one("data", "cache-max-memory-size", "0"), "");
+        assert_eq!(convert_one("data", "engine", "\"tsm1\""), "");
         assert_eq!(
-            of("coordinator", "query-timeout", "30000000000"),
+            convert_one("coordinator", "query-timeout", "30000000000"),
             "query_timeout_secs = 30"
         );
         assert_eq!(
-            of("http", "enqueued-write-timeout", "30000000000"),
+            convert_one("http", "enqueued-write-timeout", "30000000000"),
             "request_queue_timeout_ms = 30000"
         );
         assert_eq!(
-            of("retention", "check-interval", "1800000000000"),
+            convert_one("retention", "check-interval", "1800000000000"),
             "interval = \"30m\""
         );
-        assert_eq!(of("HTTP", "Auth-Enabled", "true"), "enabled = true");
+        assert_eq!(
+            convert_one("HTTP", "Auth-Enabled", "true"),
+            "enabled = true"
+        );
     }
 
     #[test]
-    fn what_listens_there_listens_here_or_is_named() {
+    fn converts_first_listener_and_reports_others() {
         let listeners = r#"
             [[udp]]
             enabled = true
@@ -503,7 +519,7 @@ mod tests {
             database = "two"
         "#;
         let converted = convert(listeners).unwrap();
-        let wanted = r#"
+        let expected = r#"
             [server]
             bind_address = "0.0.0.0"
             [udp]
@@ -511,11 +527,11 @@ mod tests {
             bind_address = "0.0.0.0:8089"
             database = "one"
         "#;
-        assert_eq!(converted.ours, wanted.parse::<Table>().unwrap());
+        assert_eq!(converted.settings, expected.parse::<Table>().unwrap());
         assert_eq!(converted.added.len(), 2);
         assert!(converted.added[0].starts_with("bind-address of [http] is not given"));
-        let [second] = converted.unmatched.as_slice() else {
-            panic!("{:?}", converted.unmatched);
+        let [second] = converted.unsupported.as_slice() else {
+            panic!("{:?}", converted.unsupported);
         };
         assert!(
             second.contains(":8090") && second.contains("two"),
@@ -524,10 +540,10 @@ mod tests {
     }
 
     #[test]
-    fn keys_become_ours_or_are_named() {
-        let converted = convert(GIVEN).unwrap();
-        let ours: Table = converted.toml().parse().unwrap();
-        let wanted = r#"
+    fn keys_are_converted_or_reported() {
+        let converted = convert(INFLUXDB_CONF).unwrap();
+        let settings: Table = converted.to_toml().parse().unwrap();
+        let expected = r#"
             [storage]
             cache_max_memory_mb = 1024
             [wal]
@@ -545,18 +561,18 @@ mod tests {
             bind_address = "0.0.0.0:8089"
             batch_timeout = "2s"
         "#;
-        assert_eq!(ours, wanted.parse::<Table>().unwrap());
-        let mut unmatched = converted.unmatched;
-        unmatched.sort();
-        let [series, graphite, unknown] = unmatched.as_slice() else {
-            panic!("{unmatched:?}");
+        assert_eq!(settings, expected.parse::<Table>().unwrap());
+        let mut unsupported = converted.unsupported;
+        unsupported.sort();
+        let [series, graphite, unknown] = unsupported.as_slice() else {
+            panic!("{unsupported:?}");
         };
         assert!(series.starts_with("coordinator.max-select-series = 7"));
         assert!(graphite.starts_with("graphite.enabled"));
         assert!(unknown.starts_with("http.bnid-address: InfluxDB has no such key"));
         assert!(
             converted
-                .idle
+                .ignored
                 .iter()
                 .any(|key| key.starts_with("data.dir: "))
         );
@@ -564,8 +580,8 @@ mod tests {
 
     /// The keys that later versions add to what `influxd config` of 1.6 prints.
     #[test]
-    fn defaults_of_later_versions_have_a_match() {
-        let later = r#"
+    fn defaults_of_newer_influxdb_are_supported() {
+        let newer_defaults = r#"
             reporting-disabled = false
             [data]
             aggressive-points-per-block = 10000
@@ -589,31 +605,34 @@ mod tests {
             [[udp]]
             writers = 1
         "#;
-        let converted = convert(later).unwrap();
-        assert_eq!(converted.unmatched, [""; 0]);
-        let wanted = "[server]\nbind_address = \"0.0.0.0\"";
-        assert_eq!(converted.ours, wanted.parse::<Table>().unwrap());
+        let converted = convert(newer_defaults).unwrap();
+        assert_eq!(converted.unsupported, [""; 0]);
+        let expected = "[server]\nbind_address = \"0.0.0.0\"";
+        assert_eq!(converted.settings, expected.parse::<Table>().unwrap());
     }
 
     /// The target key of every rule exists and accepts the converted value.
     #[test]
-    fn what_is_made_can_be_used() {
-        let mut ours = Table::new();
+    fn converted_config_loads() {
+        let mut settings = Table::new();
         for (section, name, rule) in RULES {
-            let Is(key, form) = rule else { continue };
+            let MapsTo(key, form) = rule else { continue };
             let value: Value = match form {
-                Same | LogFormat => continue,
-                Address | Socket => "127.0.0.1:8086".into(),
+                Unchanged | LogFormat => continue,
+                HostAndPort | SocketAddress => "127.0.0.1:8086".into(),
                 Limit => 100.into(),
                 Mebibytes => "50m".into(),
-                Size => "1m".into(),
-                Seconds | Milliseconds | Wait | Sync | Span => "10s".into(),
+                ByteSize => "1m".into(),
+                Seconds | Milliseconds | TimeoutMs | FsyncDelay | DurationText => "10s".into(),
             };
-            assert!(take(&mut ours, key, *form, &value), "{section}.{name}");
+            assert!(
+                convert_key(&mut settings, key, *form, &value),
+                "{section}.{name}"
+            );
         }
         let directory = tempfile::tempdir().unwrap();
-        let place = directory.path().join("node.toml");
-        std::fs::write(&place, toml::to_string(&ours).unwrap()).unwrap();
-        crate::load(Some(&place)).unwrap();
+        let path = directory.path().join("node.toml");
+        std::fs::write(&path, toml::to_string(&settings).unwrap()).unwrap();
+        crate::load(Some(&path)).unwrap();
     }
 }

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::IpAddr;
 
-use proto::config::mistake_in;
+use proto::config::describe_toml_error;
 use toml::{Table, Value};
 
 use super::Config;
-use super::convert::{Converted, convert_layers, flat_layers, parse_bool, put};
-use super::variables::Variables;
+use super::convert::{ConvertedConfig, convert_layers, flatten_layers, parse_bool, set_key};
+use super::variables::InfluxDbVariables;
 
 /// Names the configuration file. Our image sets it to [`IMAGE_FILE`]. Outside of a container, a file at that path
 /// belongs to an InfluxDB on the same machine, so it is never read unless this variable names it.
@@ -26,7 +26,7 @@ const USE_TLS: &str =
     "set server.tls_enabled, server.tls_cert_path and server.tls_key_path instead";
 
 /// The prefixes of the InfluxDB 2 and 3 variables that restrict access, each with its replacement.
-const LATER_VARIABLES: [(&str, &str); 6] = [
+const V2_V3_VARIABLES: [(&str, &str); 6] = [
     ("DOCKER_INFLUXDB_INIT_", USE_AUTH),
     ("INFLUXDB3_ADMIN_TOKEN", USE_AUTH),
     ("INFLUXD_TLS_", USE_TLS),
@@ -40,7 +40,7 @@ const LATER_VARIABLES: [(&str, &str); 6] = [
 
 /// InfluxDB's settings for this process.
 pub struct InfluxDbSettings {
-    pub converted: Converted,
+    pub converted: ConvertedConfig,
     /// InfluxDB's keys, each with its section.
     keys: BTreeMap<String, Value>,
     environment: BTreeMap<String, String>,
@@ -59,7 +59,7 @@ impl InfluxDbSettings {
             .collect();
         let file = match environment.get(FILE_VARIABLE) {
             Some(path) => {
-                read(path).map_err(|error| format!("{FILE_VARIABLE}: {path}: {error}"))?
+                read_file(path).map_err(|error| format!("{FILE_VARIABLE}: {path}: {error}"))?
             }
             None => Table::new(),
         };
@@ -67,31 +67,31 @@ impl InfluxDbSettings {
     }
 
     pub(super) fn new(file: &Table, environment: BTreeMap<String, String>) -> Self {
-        let variables = Variables::parse(&environment);
+        let variables = InfluxDbVariables::parse(&environment);
         let layers = [file, &variables.keys];
         let mut converted = convert_layers(&layers);
         for (key, directory) in variables.directories {
-            put(&mut converted.ours, key, directory);
+            set_key(&mut converted.settings, key, directory);
         }
-        converted.unmatched.extend(variables.unknown);
+        converted.unsupported.extend(variables.unknown);
         Self {
             converted,
-            keys: flat_layers(&layers),
+            keys: flatten_layers(&layers),
             environment,
         }
     }
 
     /// Warnings about settings that have no effect.
-    pub fn notes(&self, config: &Config) -> Vec<String> {
-        let mut notes = self.converted.unmatched.clone();
+    pub fn warnings(&self, config: &Config) -> Vec<String> {
+        let mut warnings = self.converted.unsupported.clone();
         if !config.auth.enabled && self.environment.contains_key("INFLUXDB_ADMIN_USER") {
-            notes.push(
+            warnings.push(
                 "INFLUXDB_ADMIN_USER: no user is created and anybody has access, as in InfluxDB's image, until \
                  INFLUXDB_HTTP_AUTH_ENABLED=true is set"
                     .to_string(),
             );
         }
-        notes
+        warnings
     }
 
     /// The restrictions that these settings ask for and the configuration in effect does not provide.
@@ -129,14 +129,14 @@ impl InfluxDbSettings {
                  server.bind_address",
             ),
             (
-                self.listens_too_widely(config),
+                self.overrides_bind_restriction(config),
                 "bind-address in [http]: the node would listen on all addresses; set \
                  HYPERBYTEDB__SERVER__BIND_ADDRESS to one address, such as 127.0.0.1, or remove the setting",
             ),
         ];
         let failed = checks.into_iter().filter(|(has_failed, _)| *has_failed);
         let failed = failed.map(|(_, message)| format!("InfluxDB's setting {message}"));
-        failed.chain(self.later_variables()).collect()
+        failed.chain(self.v2_v3_variable_errors()).collect()
     }
 
     fn flag(&self, key: &str) -> Option<bool> {
@@ -145,16 +145,15 @@ impl InfluxDbSettings {
     }
 
     /// Our image listens on all addresses through a variable of ours, which overrides InfluxDB's address.
-    fn listens_too_widely(&self, config: &Config) -> bool {
-        let is_everywhere = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
-        let server = self.converted.ours.get("server");
-        let wanted = server.and_then(|keys| keys.get("bind_address")?.as_str());
-        wanted.is_some_and(|host| !is_everywhere(host))
-            && is_everywhere(&config.server.bind_address)
+    fn overrides_bind_restriction(&self, config: &Config) -> bool {
+        let is_wildcard = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+        let server = self.converted.settings.get("server");
+        let requested = server.and_then(|keys| keys.get("bind_address")?.as_str());
+        requested.is_some_and(|host| !is_wildcard(host)) && is_wildcard(&config.server.bind_address)
     }
 
-    fn later_variables(&self) -> Vec<String> {
-        let messages = LATER_VARIABLES.iter().filter_map(|(prefix, advice)| {
+    fn v2_v3_variable_errors(&self) -> Vec<String> {
+        let messages = V2_V3_VARIABLES.iter().filter_map(|(prefix, advice)| {
             let names = self.environment.keys().map(String::as_str);
             let names: Vec<&str> = names.filter(|name| name.starts_with(prefix)).collect();
             (!names.is_empty()).then(|| {
@@ -166,11 +165,12 @@ impl InfluxDbSettings {
     }
 }
 
-fn read(path: &str) -> Result<Table, String> {
+fn read_file(path: &str) -> Result<Table, String> {
     let text = match std::fs::read_to_string(path) {
         Err(error) if error.kind() == ErrorKind::NotFound && path == IMAGE_FILE => String::new(),
         text => text.map_err(|error| error.to_string())?,
     };
     let text = text.trim_start_matches('\u{feff}');
-    text.parse().map_err(|error| mistake_in(text, &error))
+    text.parse()
+        .map_err(|error| describe_toml_error(text, &error))
 }

@@ -2,16 +2,16 @@
 //! file, the environment (`HYPERBYTEDB__SECTION__KEY`). All errors are reported at once.
 
 pub mod bootstrap;
-mod check;
 pub mod convert;
+mod deserialize;
 mod influxdb;
 mod keys;
-mod later;
 mod limits;
 mod observe;
 pub mod origins;
 pub mod reference;
-mod typed;
+mod unimplemented;
+mod validate;
 mod variables;
 
 use std::path::{Path, PathBuf};
@@ -20,18 +20,20 @@ use std::time::Duration;
 use figment::Figment;
 use figment::providers::{Env, Format, Serialized};
 use proto::config::Toml;
-use s3::{Addressing, BucketSettings};
-use storage::{CompactionConfig, EngineConfig, FeedConfig, FileLayout, RetentionConfig, Sync};
+use s3::{AddressingStyle, BucketSettings};
+use storage::{
+    CompactionConfig, EngineConfig, FileLayout, ReplicationConfig, RetentionConfig, SyncPolicy,
+};
 
 use self::influxdb::InfluxDbSettings;
 
-pub use check::duration;
 pub use keys::{
     Auth, Cardinality, Chdb, Config, Console, ContinuousQueries, Flush, Query, RateLimit, S3,
     Server, Storage, Subscriptions, Udp, Wal, Write,
 };
 pub use observe::{Logging, Metrics, StatementSummary};
 pub use proto::config::{Cluster, HintedHandoff};
+pub use validate::parse_positive_duration;
 
 /// The errors in a configuration, one per line, each with its key.
 #[derive(Debug, thiserror::Error)]
@@ -61,7 +63,7 @@ const DELETE_WAIT: Duration = Duration::from_millis(30);
 const BUCKET_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The number of cores at or above which two compactions run concurrently.
-const CORES_MANY: usize = 8;
+const MIN_CORES_FOR_TWO_COMPACTIONS: usize = 8;
 
 fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
@@ -74,38 +76,38 @@ const ENV_PREFIX: &str = "HYPERBYTEDB__";
 /// # Errors
 /// When the file cannot be read, or there are unknown keys, wrong types or invalid values. The error lists all of them.
 pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
-    load_with_notes(file).map(|(config, _)| config)
+    load_with_warnings(file).map(|(config, _)| config)
 }
 
 /// Like [`load`], but also returns a warning for each key that has no effect in this version.
 ///
 /// # Errors
 /// Like [`load`].
-pub fn load_with_notes(file: Option<&Path>) -> Result<(Config, Vec<String>), ConfigError> {
+pub fn load_with_warnings(file: Option<&Path>) -> Result<(Config, Vec<String>), ConfigError> {
     let influxdb = InfluxDbSettings::load().map_err(|error| ConfigError(vec![error]))?;
-    let mut given = Figment::from(Serialized::defaults(&influxdb.converted.ours));
+    let mut figment = Figment::from(Serialized::defaults(&influxdb.converted.settings));
     if let Some(file) = file {
         if !file.is_file() {
             let message = format!("--config: {} is not a readable file", file.display());
             return Err(ConfigError(vec![message]));
         }
-        given = given.merge(Toml::file(file));
+        figment = figment.merge(Toml::file(file));
     }
-    given = given.merge(Env::prefixed(ENV_PREFIX).split("__"));
-    let mut mistakes = Vec::new();
-    let given = check::known_keys(&given, &mut mistakes);
-    if !mistakes.is_empty() {
-        return Err(ConfigError(mistakes));
+    figment = figment.merge(Env::prefixed(ENV_PREFIX).split("__"));
+    let mut errors = Vec::new();
+    let figment = validate::filter_known_keys(&figment, &mut errors);
+    if !errors.is_empty() {
+        return Err(ConfigError(errors));
     }
-    let mut notes = check::without_effect(&given);
-    let config = typed::typed(&given).map_err(ConfigError)?;
-    notes.extend(influxdb.notes(&config));
-    check::values(&config, &mut mistakes);
-    mistakes.extend(influxdb.unmet_restrictions(&config));
-    if mistakes.is_empty() {
-        Ok((config, notes))
+    let mut warnings = validate::ignored_key_warnings(&figment);
+    let config = deserialize::to_config(&figment).map_err(ConfigError)?;
+    warnings.extend(influxdb.warnings(&config));
+    validate::check_values(&config, &mut errors);
+    errors.extend(influxdb.unmet_restrictions(&config));
+    if errors.is_empty() {
+        Ok((config, warnings))
     } else {
-        Err(ConfigError(mistakes))
+        Err(ConfigError(errors))
     }
 }
 
@@ -119,23 +121,23 @@ impl Config {
         engine.meta_dir = self.storage.meta_dir.clone().into();
         engine.node_id = self.cluster.node_id.into();
         engine.sync = match self.wal.sync.as_str() {
-            "interval" => Sync::Interval(Duration::from_millis(self.wal.sync_interval_ms)),
-            "off" => Sync::Off,
-            _ => Sync::Always,
+            "interval" => SyncPolicy::Interval(Duration::from_millis(self.wal.sync_interval_ms)),
+            "off" => SyncPolicy::Off,
+            _ => SyncPolicy::Always,
         };
         engine.cache_bytes_max = self.storage.cache_max_memory_mb << 20;
         engine.flush_bytes = self.flush.wal_size_threshold_mb << 20;
         engine.flush_age = Duration::from_secs(self.flush.interval_secs);
-        engine.write_wait = Duration::from_millis(self.flush.wal_enqueue_timeout_ms);
-        engine.delete_wait = DELETE_WAIT;
+        engine.write_timeout = Duration::from_millis(self.flush.wal_enqueue_timeout_ms);
+        engine.delete_timeout = DELETE_WAIT;
         engine.measurements_max = self.cardinality.max_measurements_per_database;
         engine.tag_values_max = self.cardinality.max_tag_values_per_measurement;
         engine.string_bytes_max = self.write.max_string_bytes;
         engine.widen_integers = self.write.widen_integers;
         engine.series_max = self.cardinality.max_series_per_database;
         engine.disk_free_bytes_min = self.storage.disk_min_free_mb << 20;
-        engine.footer_bytes_max = self.query.footer_cache_mb << 20;
-        engine.page_bytes_max = self.query.page_cache_mb << 20;
+        engine.footer_cache_bytes = self.query.footer_cache_mb << 20;
+        engine.page_cache_bytes = self.query.page_cache_mb << 20;
         engine.layout = FileLayout {
             partition_ns: match self.flush.time_bucket_duration.as_str() {
                 "1h" => 3_600_000_000_000,
@@ -144,11 +146,11 @@ impl Config {
             // Other nodes may send older points at any time.
             keep_versions: self.cluster.enabled,
         };
-        engine.feed = self.cluster.enabled.then(|| FeedConfig {
+        engine.replication = self.cluster.enabled.then(|| ReplicationConfig {
             retain_bytes_max: self.cluster.feed_retain_max_mb << 20,
             retain_age_max: Duration::from_secs(self.cluster.feed_retain_max_age_secs),
             clock_bound_ms: self.cluster.max_clock_skew_ms,
-            ..FeedConfig::default()
+            ..ReplicationConfig::default()
         });
         let compaction = &self.compaction;
         engine.compaction = CompactionConfig {
@@ -156,17 +158,17 @@ impl Config {
             interval: Duration::from_secs(compaction.interval_secs),
             files_min: compaction.min_files_to_compact,
             target_bytes: compaction.target_file_size_mb << 20,
-            rest: Duration::from_secs(compaction.rest_secs),
+            idle_time: Duration::from_secs(compaction.rest_secs),
             memory_bytes_max: compaction.memory_max_mb << 20,
             threads_max: match compaction.max_threads {
-                0 => 1 + usize::from(cores() >= CORES_MANY),
-                given => given,
+                0 => 1 + usize::from(cores() >= MIN_CORES_FOR_TWO_COMPACTIONS),
+                threads => threads,
             },
             bytes_per_second_max: compaction.max_mb_per_sec << 20,
         };
         engine.retention = RetentionConfig {
             enabled: self.retention.enabled,
-            interval: check::duration(&self.retention.interval)
+            interval: validate::parse_positive_duration(&self.retention.interval)
                 .unwrap_or(RetentionConfig::default().interval),
         };
         engine
@@ -175,18 +177,20 @@ impl Config {
     /// The settings of the bucket to which this node's files are mirrored, if there is one.
     #[must_use]
     pub fn mirror(&self) -> Option<MirrorSettings> {
-        let keys = &self.storage.s3;
+        let section = &self.storage.s3;
         // Each node of a cluster holds all data and numbers its files independently.
         let node = format!("node-{}", self.cluster.node_id);
-        let prefix = match keys.prefix.trim_end_matches('/') {
+        let prefix = match section.prefix.trim_end_matches('/') {
             "" => node,
             prefix => format!("{prefix}/{node}"),
         };
         (self.storage.backend == "s3").then(|| MirrorSettings {
-            bucket: self.bucket(&keys.bucket, &prefix),
-            delete_after: check::duration(&keys.delete_after).unwrap_or_default(),
-            upload_after: check::duration(&keys.upload_after).unwrap_or_default(),
-            cache_bytes_max: keys.cache_max_mb << 20,
+            bucket: self.bucket(&section.bucket, &prefix),
+            delete_after: validate::parse_positive_duration(&section.delete_after)
+                .unwrap_or_default(),
+            upload_after: validate::parse_positive_duration(&section.upload_after)
+                .unwrap_or_default(),
+            cache_bytes_max: section.cache_max_mb << 20,
             meta_dir: self.storage.meta_dir.clone().into(),
         })
     }
@@ -194,38 +198,38 @@ impl Config {
     /// The settings for a bucket of the service in `storage.s3`, with the credentials from there.
     #[must_use]
     pub fn bucket(&self, bucket: &str, prefix: &str) -> BucketSettings {
-        let keys = &self.storage.s3;
+        let section = &self.storage.s3;
         BucketSettings {
             bucket: bucket.to_string(),
             prefix: match prefix.trim_end_matches('/') {
                 "" => String::new(),
                 prefix => format!("{prefix}/"),
             },
-            region: keys.region.clone(),
-            endpoint: keys.endpoint.clone(),
-            addressing: match keys.addressing.as_str() {
-                "host" => Addressing::Host,
-                "path" => Addressing::Path,
-                _ => Addressing::Usual,
+            region: section.region.clone(),
+            endpoint: section.endpoint.clone(),
+            addressing: match section.addressing.as_str() {
+                "host" => AddressingStyle::VirtualHost,
+                "path" => AddressingStyle::Path,
+                _ => AddressingStyle::Auto,
             },
-            has_checksums: match keys.checksums.as_str() {
+            send_checksums: match section.checksums.as_str() {
                 "on" => true,
                 "off" => false,
-                _ => keys.endpoint.is_empty(),
+                _ => section.endpoint.is_empty(),
             },
-            encryption: keys.sse.clone(),
-            kms_key_id: keys.kms_key_id.clone(),
-            access_key_id: keys.access_key_id.clone(),
-            secret_access_key: keys.secret_access_key.clone(),
-            ca_path: (!keys.ca_path.is_empty()).then(|| keys.ca_path.clone().into()),
+            encryption: section.sse.clone(),
+            kms_key_id: section.kms_key_id.clone(),
+            access_key_id: section.access_key_id.clone(),
+            secret_access_key: section.secret_access_key.clone(),
+            ca_path: (!section.ca_path.is_empty()).then(|| section.ca_path.clone().into()),
             timeout: BUCKET_TIMEOUT,
         }
     }
 
     /// The settings of logging and tracing.
     #[must_use]
-    pub fn tracing(&self) -> observability::tracing::Settings<'_> {
-        observability::tracing::Settings {
+    pub fn tracing(&self) -> observability::tracing::TracingSettings<'_> {
+        observability::tracing::TracingSettings {
             level: &self.logging.level,
             format: &self.logging.format,
             otlp_endpoint: &self.logging.otlp_endpoint,
@@ -250,9 +254,9 @@ impl Config {
     #[must_use]
     pub fn changed_to_toml(&self) -> String {
         let table = |config: &Self| toml::Table::try_from(config).unwrap_or_default();
-        let (mut own, defaults) = (table(self), table(&Self::default()));
-        keep_changed(&mut own, &defaults);
-        toml::to_string_pretty(&own).unwrap_or_else(|error| format!("# {error}\n"))
+        let (mut changed, defaults) = (table(self), table(&Self::default()));
+        retain_changed(&mut changed, &defaults);
+        toml::to_string_pretty(&changed).unwrap_or_else(|error| format!("# {error}\n"))
     }
 
     /// The configuration as TOML.
@@ -262,11 +266,11 @@ impl Config {
     }
 }
 
-fn keep_changed(own: &mut toml::Table, defaults: &toml::Table) {
-    own.retain(|key, value| match (value, defaults.get(key)) {
-        (toml::Value::Table(own), Some(toml::Value::Table(defaults))) => {
-            keep_changed(own, defaults);
-            !own.is_empty()
+fn retain_changed(table: &mut toml::Table, defaults: &toml::Table) {
+    table.retain(|key, value| match (value, defaults.get(key)) {
+        (toml::Value::Table(section), Some(toml::Value::Table(defaults))) => {
+            retain_changed(section, defaults);
+            !section.is_empty()
         }
         (value, default) => Some(&*value) != default,
     });

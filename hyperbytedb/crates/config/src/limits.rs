@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use certificates::ServerFiles;
+use certificates::ServerTlsFiles;
 
 use super::keys::Server;
 use super::origins::AllowedOrigins;
@@ -10,14 +10,14 @@ use super::{Config, RateLimit};
 
 /// How many times its size a body may have after decompression. Line protocol of agents is
 /// compressed to a tenth, about.
-const PLAIN_FACTOR: usize = 10;
+const DECOMPRESSION_FACTOR: usize = 10;
 
 impl Server {
     /// The certificate files of the listener, if TLS is on.
     #[must_use]
-    pub fn tls_files(&self) -> Option<ServerFiles> {
+    pub fn tls_files(&self) -> Option<ServerTlsFiles> {
         let path = |text: &str| (!text.is_empty()).then(|| text.into());
-        self.tls_enabled.then(|| ServerFiles {
+        self.tls_enabled.then(|| ServerTlsFiles {
             certificates: self.tls_cert_path.clone().into(),
             key: self.tls_key_path.clone().into(),
             client_authorities: path(&self.tls_client_ca_path),
@@ -26,9 +26,11 @@ impl Server {
 
     /// The maximum size of a body after decompression.
     #[must_use]
-    pub fn plain_body_bytes_max(&self) -> usize {
+    pub fn decompressed_body_limit(&self) -> usize {
         match self.max_decompressed_body_size_bytes {
-            0 => self.max_body_size_bytes.saturating_mul(PLAIN_FACTOR),
+            0 => self
+                .max_body_size_bytes
+                .saturating_mul(DECOMPRESSION_FACTOR),
             limit => limit,
         }
     }
@@ -50,10 +52,10 @@ impl RateLimit {
 }
 
 /// Reports invalid values.
-pub fn check(config: &Config, check: &mut impl FnMut(bool, String)) {
+pub fn check_limits(config: &Config, check_limits: &mut impl FnMut(bool, String)) {
     let server = &config.server;
     if let Err(error) = AllowedOrigins::parse(&server.allowed_origins) {
-        check(false, error.to_string());
+        check_limits(false, error.to_string());
     }
     for (key, value) in [
         ("max_connections", server.max_connections as u64),
@@ -61,21 +63,21 @@ pub fn check(config: &Config, check: &mut impl FnMut(bool, String)) {
         ("body_timeout_secs", server.body_timeout_secs),
         ("idle_timeout_secs", server.idle_timeout_secs),
     ] {
-        check(value > 0, format!("server.{key}: must be above 0"));
+        check_limits(value > 0, format!("server.{key}: must be above 0"));
     }
-    check(
+    check_limits(
         (8192..=16 << 20).contains(&server.max_header_bytes),
         "server.max_header_bytes: must be 8192 to 16777216".into(),
     );
-    check(
+    check_limits(
         server.body_memory_max_mb << 20
             >= server
                 .max_body_size_bytes
-                .saturating_add(server.plain_body_bytes_max()),
+                .saturating_add(server.decompressed_body_limit()),
         "server.body_memory_max_mb: must hold at least one body both as sent (server.max_body_size_bytes) and decompressed (server.max_decompressed_body_size_bytes)"
             .into(),
     );
-    check(
+    check_limits(
         server.max_concurrent_requests <= 1 << 20,
         "server.max_concurrent_requests: must be at most 1048576".into(),
     );
@@ -83,16 +85,16 @@ pub fn check(config: &Config, check: &mut impl FnMut(bool, String)) {
         ("tls_cert_path", &server.tls_cert_path),
         ("tls_key_path", &server.tls_key_path),
     ] {
-        check(
+        check_limits(
             !server.tls_enabled || !path.is_empty(),
             format!("server.{key}: must name a file when server.tls_enabled is true"),
         );
     }
-    check(
+    check_limits(
         server.tls_enabled || server.tls_client_ca_path.is_empty(),
         "server.tls_client_ca_path: needs server.tls_enabled = true".into(),
     );
-    check(
+    check_limits(
         !config.rate_limit.enabled || config.rate_limit.max_requests_per_second > 0,
         "rate_limit.max_requests_per_second: must be above 0 when rate_limit.enabled is true"
             .into(),

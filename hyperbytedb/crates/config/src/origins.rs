@@ -77,11 +77,11 @@ impl Site {
 
 fn is_local_name(name: &str) -> bool {
     let name = name.strip_suffix('.').unwrap_or(name);
-    let is_below = |domain: &&str| {
-        let front = name.strip_suffix(domain);
-        front.is_some_and(|front| front.ends_with('.'))
+    let is_subdomain = |domain: &&str| {
+        let prefix = name.strip_suffix(domain);
+        prefix.is_some_and(|prefix| prefix.ends_with('.'))
     };
-    !name.contains('.') || LOCAL_DOMAINS.iter().any(is_below)
+    !name.contains('.') || LOCAL_DOMAINS.iter().any(is_subdomain)
 }
 
 fn is_local_ipv4(address: Ipv4Addr) -> bool {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use proto::config::{Replication, Section, SyncQuorum};
+use proto::config::{ConfigSection, Replication, SyncQuorum};
 use toml::{Table, Value};
 
 use super::keys::{Compaction, Retention};
@@ -13,7 +13,7 @@ use super::{
 };
 
 /// All sections, in the order of the documentation.
-const SECTIONS: &[(&str, Section)] = &[
+const SECTIONS: &[(&str, ConfigSection)] = &[
     ("server", Server::SECTION),
     ("storage", Storage::SECTION),
     ("storage.s3", S3::SECTION),
@@ -40,7 +40,7 @@ const SECTIONS: &[(&str, Section)] = &[
     ("logging", Logging::SECTION),
 ];
 
-const HEAD: &str = "\
+const INTRODUCTION: &str = "\
 # Configuration
 
 Settings come from four sources. Later ones take precedence:
@@ -73,7 +73,7 @@ This page is generated from `hyperbytedb/crates/config/src/keys.rs`. A test chec
 #[must_use]
 pub fn document() -> String {
     let defaults = Table::try_from(Config::default()).unwrap_or_default();
-    let mut text = String::from(HEAD);
+    let mut text = String::from(INTRODUCTION);
     for (name, section) in SECTIONS {
         // Writing to a string cannot fail.
         let _written = write!(
@@ -83,25 +83,28 @@ pub fn document() -> String {
         );
         for key in section.keys {
             let path = format!("{name}.{}", key.name);
-            let Some(default) = default_of(&defaults, &path) else {
+            let Some(default) = format_default(&defaults, &path) else {
                 continue;
             };
             let lines: Vec<&str> = key.lines.iter().map(|line| line.trim()).collect();
-            let meaning = lines.join(" ");
-            let variable = variable_of(&path);
-            let _written = writeln!(text, "| `{path}` | {default} | {meaning} | `{variable}` |");
+            let description = lines.join(" ");
+            let variable = variable_name(&path);
+            let _written = writeln!(
+                text,
+                "| `{path}` | {default} | {description} | `{variable}` |"
+            );
         }
     }
     text
 }
 
 /// The environment variable that sets a key.
-fn variable_of(path: &str) -> String {
+fn variable_name(path: &str) -> String {
     format!("{ENV_PREFIX}{}", path.replace('.', "__").to_uppercase())
 }
 
 /// A default as the documentation shows it; `None` for a section.
-fn default_of(defaults: &Table, path: &str) -> Option<String> {
+fn format_default(defaults: &Table, path: &str) -> Option<String> {
     let (sections, key) = path.rsplit_once('.')?;
     let mut sections = sections.split('.');
     let section = sections.try_fold(defaults, |table, name| table.get(name)?.as_table())?;
@@ -121,24 +124,24 @@ mod tests {
 
     /// `HYPERBYTEDB_WRITE_DOCS=1 cargo test --release --workspace` regenerates the page.
     #[test]
-    fn the_documentation_is_that_of_the_keys() {
-        let place = concat!(
+    fn configuration_page_is_up_to_date() {
+        let path = concat!(
             env!("CARGO_MANIFEST_DIR"),
             "/../../../docs/configuration.md"
         );
         if std::env::var_os("HYPERBYTEDB_WRITE_DOCS").is_some() {
-            return std::fs::write(place, document()).unwrap();
+            return std::fs::write(path, document()).unwrap();
         }
-        assert_eq!(std::fs::read_to_string(place).unwrap(), document());
+        assert_eq!(std::fs::read_to_string(path).unwrap(), document());
     }
 
-    fn keys_below(table: &Table, before: &str, found: &mut BTreeSet<String>) {
+    fn collect_keys(table: &Table, prefix: &str, keys: &mut BTreeSet<String>) {
         for (key, value) in table {
-            let path = format!("{before}{key}");
+            let path = format!("{prefix}{key}");
             match value {
-                Value::Table(inner) => keys_below(inner, &format!("{path}."), found),
+                Value::Table(inner) => collect_keys(inner, &format!("{path}."), keys),
                 _ => {
-                    found.insert(path);
+                    keys.insert(path);
                 }
             }
         }
@@ -148,7 +151,7 @@ mod tests {
     fn every_key_is_documented() {
         let mut keys = BTreeSet::new();
         let defaults = Table::try_from(Config::default()).unwrap();
-        keys_below(&defaults, "", &mut keys);
+        collect_keys(&defaults, "", &mut keys);
         let document = document();
         let rows = document.lines().filter_map(|line| line.strip_prefix("| `"));
         let documented: BTreeSet<String> = rows
@@ -158,10 +161,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_of_a_key_fits_its_name() {
-        let idle: Vec<&str> = super::super::later::WITHOUT_EFFECT
+    fn descriptions_match_key_units_and_effect() {
+        let ignored: Vec<&str> = super::super::unimplemented::IGNORED_KEYS
             .iter()
-            .chain(proto::config::WITHOUT_EFFECT)
+            .chain(proto::config::IGNORED_KEYS)
             .copied()
             .collect();
         let units = [
@@ -173,16 +176,16 @@ mod tests {
         ];
         for (name, section) in SECTIONS {
             for key in section.keys {
-                let (path, meaning) = (format!("{name}.{}", key.name), key.lines.concat());
-                assert!(meaning.ends_with('.'), "{path}: {meaning}");
-                assert!(!meaning.contains('|'), "{path}: {meaning}");
-                let is_idle = meaning.trim().starts_with("No effect");
-                assert_eq!(is_idle, idle.contains(&path.as_str()), "{path}");
-                let unit = units.iter().find(|(end, _)| path.ends_with(end));
+                let (path, description) = (format!("{name}.{}", key.name), key.lines.concat());
+                assert!(description.ends_with('.'), "{path}: {description}");
+                assert!(!description.contains('|'), "{path}: {description}");
+                let is_ignored = description.trim().starts_with("No effect");
+                assert_eq!(is_ignored, ignored.contains(&path.as_str()), "{path}");
+                let unit = units.iter().find(|(suffix, _)| path.ends_with(suffix));
                 if let Some((_, unit)) = unit
-                    && !is_idle
+                    && !is_ignored
                 {
-                    assert!(meaning.contains(unit), "{path}: {meaning}");
+                    assert!(description.contains(unit), "{path}: {description}");
                 }
             }
         }

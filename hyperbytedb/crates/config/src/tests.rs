@@ -9,12 +9,12 @@ fn load_text(text: &str) -> Result<Config, ConfigError> {
 }
 
 #[test]
-fn an_empty_file_gives_the_defaults() {
+fn empty_file_yields_defaults() {
     assert_eq!(load_text("").unwrap(), Config::default());
 }
 
 #[test]
-fn all_mistakes_are_reported_at_once_each_with_its_key() {
+fn reports_all_errors_with_their_keys() {
     let error = load_text(
         "[server]\nprt = 1\nport = \"x\"\n[flush]\ninterval_secs = true\n[nosuch]\na = 1\n",
     )
@@ -34,7 +34,7 @@ fn all_mistakes_are_reported_at_once_each_with_its_key() {
 }
 
 #[test]
-fn each_number_that_its_key_cannot_hold_is_named() {
+fn reports_each_out_of_range_number() {
     let text = "[server]\nport = 70000\n[cluster]\nnode_id = -1\n[flush]\ninterval_secs = 3\n";
     let error = load_text(text).unwrap_err();
     assert_eq!(error.0.len(), 2, "{error}");
@@ -43,41 +43,41 @@ fn each_number_that_its_key_cannot_hold_is_named() {
 }
 
 #[test]
-fn what_is_shown_can_be_loaded() {
+fn config_round_trips_through_toml() {
     let mut config = Config::default();
     config.server.port = 9999;
     assert_eq!(load_text(&config.to_toml()).unwrap(), config);
 }
 
 #[test]
-fn what_is_not_as_built_in_is_shown_alone() {
+fn changed_to_toml_omits_defaults() {
     let mut config = Config::default();
     assert_eq!(config.changed_to_toml(), "");
     config.server.port = 9999;
     config.storage.s3.bucket = "b".into();
-    let shown = config.changed_to_toml();
+    let output = config.changed_to_toml();
     assert_eq!(
-        shown,
+        output,
         "[server]\nport = 9999\n\n[storage.s3]\nbucket = \"b\"\n"
     );
 }
 
 #[test]
-fn a_missing_file_is_named() {
+fn missing_file_error_names_path() {
     let error = load(Some(Path::new("/nowhere/node.toml"))).unwrap_err();
     assert!(error.to_string().contains("/nowhere/node.toml"));
 }
 
 #[test]
-fn a_key_without_effect_is_taken_and_told() {
+fn ignored_key_is_accepted_with_warning() {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     let text =
         "[flush]\nwal_batch_size = 60\n[cluster]\nnode_id = 3\nreplication_max_retries = 4\n";
     file.write_all(text.as_bytes()).unwrap();
-    let (config, notes) = load_with_notes(Some(file.path())).unwrap();
+    let (config, warnings) = load_with_warnings(Some(file.path())).unwrap();
     assert_eq!(config.cluster.node_id, 3);
     assert_eq!(
-        notes,
+        warnings,
         [
             "cluster.replication_max_retries: has no effect in this version",
             "flush.wal_batch_size: has no effect in this version",

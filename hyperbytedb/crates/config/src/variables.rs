@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use toml::Table;
 
-use super::bootstrap::is_for_start;
-use super::convert::{key_of_variable, put};
+use super::bootstrap::is_first_start_variable;
+use super::convert::{key_for_variable, set_key};
 use super::influxdb::FILE_VARIABLE;
 
 const PREFIX: &str = "INFLUXDB_";
@@ -19,7 +19,7 @@ const DIRECTORIES: [(&str, &str); 3] = [
 
 /// InfluxDB's variables, sorted by their meaning.
 #[derive(Default)]
-pub struct Variables {
+pub struct InfluxDbVariables {
     /// The settings, in the form of InfluxDB's configuration file.
     pub keys: Table,
     /// Our key of each directory, and its path.
@@ -28,7 +28,7 @@ pub struct Variables {
     pub unknown: Vec<String>,
 }
 
-impl Variables {
+impl InfluxDbVariables {
     pub fn parse(environment: &BTreeMap<String, String>) -> Self {
         let mut parsed = Self::default();
         for (variable, value) in environment {
@@ -36,32 +36,32 @@ impl Variables {
                 continue;
             };
             // Kubernetes sets these if there is a service named `influxdb`.
-            let is_of_service = name.starts_with("SERVICE_") || name.starts_with("PORT");
-            if is_for_start(name) || is_of_service || variable == FILE_VARIABLE {
+            let is_from_kubernetes = name.starts_with("SERVICE_") || name.starts_with("PORT");
+            if is_first_start_variable(name) || is_from_kubernetes || variable == FILE_VARIABLE {
                 continue;
             }
-            if let Some((_, ours)) = DIRECTORIES.iter().find(|(theirs, _)| *theirs == name) {
-                parsed.directories.push((ours, value.clone()));
+            if let Some((_, key)) = DIRECTORIES.iter().find(|(suffix, _)| *suffix == name) {
+                parsed.directories.push((key, value.clone()));
                 continue;
             }
             // InfluxDB numbers its listeners, but only one is supported.
             let name = name
                 .strip_prefix("UDP_0_")
                 .map_or_else(|| name.to_string(), |key| format!("UDP_{key}"));
-            match key_of_variable(&name) {
+            match key_for_variable(&name) {
                 Some(("", key)) => {
                     parsed.keys.insert(key.to_string(), value.as_str().into());
                 }
                 Some((section, key)) => {
-                    put(
+                    set_key(
                         &mut parsed.keys,
                         &format!("{section}.{key}"),
                         value.as_str(),
                     );
                 }
                 None => {
-                    let note = format!("{variable}: InfluxDB has no such variable");
-                    parsed.unknown.push(note);
+                    let warning = format!("{variable}: InfluxDB has no such variable");
+                    parsed.unknown.push(warning);
                 }
             }
         }
@@ -75,7 +75,7 @@ mod tests {
     use crate::influxdb::InfluxDbSettings;
 
     #[test]
-    fn variables_turn_off_the_listener_and_the_subscriptions_of_a_file() {
+    fn variables_disable_udp_and_subscriptions_from_file() {
         let file = "[[udp]]\nenabled = true\n[subscriber]\nenabled = true"
             .parse()
             .unwrap();
@@ -84,16 +84,16 @@ mod tests {
         let converted = InfluxDbSettings::new(&file, variables.into()).converted;
         for section in ["udp", "subscriptions"] {
             assert_eq!(
-                converted.ours[section]["enabled"],
+                converted.settings[section]["enabled"],
                 false.into(),
                 "{section}"
             );
         }
-        assert_eq!(converted.unmatched, [""; 0]);
+        assert_eq!(converted.unsupported, [""; 0]);
     }
 
     #[test]
-    fn variables_are_keys_of_the_file() {
+    fn variables_map_to_config_keys() {
         let variables = [
             ("INFLUXDB_HTTP_AUTH_ENABLED", "TRUE"),
             ("INFLUXDB_HTTP_SHARED_SECRET", "12345678"),
@@ -110,7 +110,7 @@ mod tests {
         ];
         let variables = variables.map(|(name, value)| (name.to_string(), value.to_string()));
         let converted = InfluxDbSettings::new(&Table::new(), variables.into()).converted;
-        let wanted = r#"
+        let expected = r#"
             [auth]
             enabled = true
             jwt_secret = "12345678"
@@ -123,9 +123,9 @@ mod tests {
             [storage]
             data_dir = "/var/lib/influxdb/data"
         "#;
-        assert_eq!(converted.ours, wanted.parse::<Table>().unwrap());
-        let [unknown] = converted.unmatched.as_slice() else {
-            panic!("{:?}", converted.unmatched);
+        assert_eq!(converted.settings, expected.parse::<Table>().unwrap());
+        let [unknown] = converted.unsupported.as_slice() else {
+            panic!("{:?}", converted.unsupported);
         };
         assert!(unknown.starts_with("INFLUXDB_HTTP_NO_SUCH_KEY"));
     }

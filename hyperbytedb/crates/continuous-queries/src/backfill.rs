@@ -8,4 +8,4 @@ mod step;
 mod target;
 mod worker;
 
-pub use worker::Backfills;
+pub use worker::BackfillWorker;

@@ -5,14 +5,14 @@ use std::ops::Range;
 use influxql::ast::{
     BinaryOp, Expr, Measurement, MeasurementName, SelectStatement, Source, Statement,
 };
-use influxql::{deeper, parse_statement, split_condition};
+use influxql::{ensure_stack, parse_statement, split_condition};
 use query::error::QueryError;
 
-use super::pattern::Pattern;
+use super::pattern::MeasurementPattern;
 use super::schedule::Schedule;
 
 /// The functions that read the interval before the one that they compute.
-const READ_PREVIOUS_INTERVAL: &[&str] = &[
+const LOOKBACK_FUNCTIONS: &[&str] = &[
     "derivative",
     "difference",
     "elapsed",
@@ -23,14 +23,14 @@ const READ_PREVIOUS_INTERVAL: &[&str] = &[
 
 /// The statement of a continuous query and its schedule.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Definition {
+pub struct QueryDefinition {
     pub schedule: Schedule,
     select: SelectStatement,
     /// The regular expressions among the sources.
-    patterns: Vec<Pattern>,
+    patterns: Vec<MeasurementPattern>,
 }
 
-impl Definition {
+impl QueryDefinition {
     /// Parses the text of a stored query. Returns `None` for a query without aggregates or intervals, which InfluxDB
     /// never runs. An offset of `now()` means `created_ns`, so that all runs have the same intervals.
     ///
@@ -45,7 +45,7 @@ impl Definition {
             )));
         };
         let interval = create.select.interval_at(created_ns);
-        let Some(interval) = interval.filter(|_| create.computes_intervals()) else {
+        let Some(interval) = interval.filter(|_| create.aggregates_by_time()) else {
             return Ok(None);
         };
         let mut select = *create.select;
@@ -57,15 +57,15 @@ impl Definition {
         let schedule = Schedule {
             interval: interval.period(),
             offset: interval.offset,
-            every: create.resample_every,
-            span: create.resample_for,
+            resample_every: create.resample_every,
+            resample_for: create.resample_for,
             zone: select.zone(),
             previous_intervals: depths.max().unwrap_or(0),
         };
         let patterns = measurements(&select)
             .into_iter()
             .filter_map(|source| match &source.name {
-                MeasurementName::Regex(text) => Some(Pattern::new(text)),
+                MeasurementName::Regex(text) => Some(MeasurementPattern::new(text)),
                 _ => None,
             });
         Ok(Some(Self {
@@ -77,9 +77,9 @@ impl Definition {
 
     /// The approximate number of `GROUP BY time` intervals in a time range. Days and months differ in length.
     #[must_use]
-    pub fn intervals(&self, times: &Range<i64>) -> u64 {
+    pub fn interval_count(&self, times: &Range<i64>) -> u64 {
         let length = times.end.saturating_sub(times.start);
-        let interval = self.schedule.interval.mean();
+        let interval = self.schedule.interval.mean_nanos();
         let rounded = length.saturating_add(interval / 2) / interval;
         u64::try_from(rounded).unwrap_or(0)
     }
@@ -88,7 +88,11 @@ impl Definition {
     ///
     /// # Errors
     /// When the condition is invalid.
-    pub fn select(&self, times: &Range<i64>, now: i64) -> Result<SelectStatement, QueryError> {
+    pub fn select_for_range(
+        &self,
+        times: &Range<i64>,
+        now: i64,
+    ) -> Result<SelectStatement, QueryError> {
         let (rest, _) = split_condition(self.select.condition.as_ref(), now, self.schedule.zone)
             .map_err(|error| QueryError::Invalid(error.to_string()))?;
         let bound = |op, time| binary(op, time_column(), Expr::Integer(time));
@@ -126,31 +130,31 @@ impl Definition {
 
     /// The regular expressions among the sources.
     #[must_use]
-    pub fn patterns(&self) -> &[Pattern] {
+    pub fn patterns(&self) -> &[MeasurementPattern] {
         &self.patterns
     }
 }
 
 fn measurements(select: &SelectStatement) -> Vec<&Measurement> {
-    let mut found = Vec::new();
-    let mut open = vec![select];
-    while let Some(select) = open.pop() {
+    let mut measurements = Vec::new();
+    let mut pending = vec![select];
+    while let Some(select) = pending.pop() {
         for source in &select.sources {
             match source {
-                Source::Measurement(measurement) => found.push(measurement),
-                Source::Subquery(inner) => open.push(inner),
+                Source::Measurement(measurement) => measurements.push(measurement),
+                Source::Subquery(inner) => pending.push(inner),
             }
         }
     }
-    found
+    measurements
 }
 
 /// The number of intervals before its own that an expression reads.
 fn previous_intervals(expr: &Expr) -> u32 {
-    deeper(|| match expr {
+    ensure_stack(|| match expr {
         Expr::Call { name, args } => {
             let inner = args.iter().map(previous_intervals).max().unwrap_or(0);
-            inner + u32::from(READ_PREVIOUS_INTERVAL.contains(&name.as_str()))
+            inner + u32::from(LOOKBACK_FUNCTIONS.contains(&name.as_str()))
         }
         Expr::Binary { lhs, rhs, .. } => previous_intervals(lhs).max(previous_intervals(rhs)),
         Expr::Paren(inner) => previous_intervals(inner),
@@ -182,28 +186,28 @@ mod tests {
     const TEXT: &str = "CREATE CONTINUOUS QUERY c ON db RESAMPLE EVERY 30s FOR 2m BEGIN SELECT mean(v) INTO db.autogen.out FROM db.autogen.m WHERE h = 'a' AND time > now() - 1h GROUP BY time(1m, 5s) END";
 
     #[test]
-    fn a_stored_text_gives_schedule_and_select() {
-        let definition = Definition::parse(TEXT, 0).unwrap().unwrap();
+    fn parse_yields_schedule_and_select() {
+        let definition = QueryDefinition::parse(TEXT, 0).unwrap().unwrap();
         let schedule = definition.schedule;
         assert_eq!(schedule.interval, Period::Fixed(60_000_000_000));
         assert_eq!(schedule.offset, 5_000_000_000);
-        assert_eq!(schedule.every, Some(Period::Fixed(30_000_000_000)));
-        assert_eq!(schedule.span, Some(Period::Fixed(120_000_000_000)));
-        let select = definition.select(&(10..20), 0).unwrap();
+        assert_eq!(schedule.resample_every, Some(Period::Fixed(30_000_000_000)));
+        assert_eq!(schedule.resample_for, Some(Period::Fixed(120_000_000_000)));
+        let select = definition.select_for_range(&(10..20), 0).unwrap();
         let condition = select.condition.unwrap().to_string();
         assert_eq!(condition, "time >= 10 AND time < 20 AND (h = 'a')");
     }
 
     #[test]
-    fn a_query_without_aggregates_never_runs() {
+    fn query_without_aggregates_never_runs() {
         let text = "CREATE CONTINUOUS QUERY c ON db BEGIN SELECT v INTO db.autogen.o FROM db.autogen.m GROUP BY time(1m) END";
-        assert_eq!(Definition::parse(text, 0).unwrap(), None);
+        assert_eq!(QueryDefinition::parse(text, 0).unwrap(), None);
     }
 
     #[test]
-    fn sources_are_those_of_subqueries_too() {
+    fn sources_include_subqueries() {
         let text = "CREATE CONTINUOUS QUERY c ON db BEGIN SELECT max(x) INTO db.autogen.o FROM (SELECT mean(v) AS x FROM db.autogen.a, db.autogen./b/ GROUP BY time(1m)) GROUP BY time(1h) END";
-        let definition = Definition::parse(text, 0).unwrap().unwrap();
+        let definition = QueryDefinition::parse(text, 0).unwrap().unwrap();
         let sources = definition.sources();
         let names: Vec<String> = sources.iter().map(ToString::to_string).collect();
         assert_eq!(names, ["db.autogen.a", "db.autogen./b/"]);

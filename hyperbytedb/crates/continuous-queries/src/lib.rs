@@ -9,12 +9,12 @@ mod order;
 mod pattern;
 mod plan;
 mod queries;
-mod run;
 mod runner;
 pub mod schedule;
 mod sources;
+mod worker;
 
-pub use backfill::Backfills;
-pub use list::ContinuousList;
-pub use queries::Queries;
-pub use run::{ContinuousQueries, Settings};
+pub use backfill::BackfillWorker;
+pub use list::ContinuousQueryList;
+pub use queries::QueryRegistry;
+pub use worker::{ContinuousQuerySettings, ContinuousQueryWorker};

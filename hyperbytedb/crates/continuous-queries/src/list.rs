@@ -9,87 +9,95 @@ use serde_json::{Value, json};
 use services::statements::backfills;
 use storage::{Backfill, Engine};
 
-use super::plan::Candidate;
-use super::queries::{Id, Known, Queries};
+use super::plan::RunCandidate;
+use super::queries::{ContinuousQueryId, QueryRegistry, TrackedQuery};
 
 /// Lists continuous queries. Cheap to clone.
 #[derive(Clone)]
-pub struct ContinuousList {
+pub struct ContinuousQueryList {
     pub engine: Arc<Engine>,
     pub cluster: Option<Arc<Cluster>>,
-    pub queries: Arc<Mutex<Queries>>,
+    pub queries: Arc<Mutex<QueryRegistry>>,
 }
 
-impl ContinuousList {
+impl ContinuousQueryList {
     /// All queries, oldest first, each with its last run, the time range and number of points of that run, its error if
     /// it failed, and its next run. In a cluster, the time range and the points cover only runs on this node. Blocks the
     /// calling thread.
     #[must_use]
-    pub fn json(&self) -> Value {
+    pub fn to_json(&self) -> Value {
         let mut queries = self.queries.lock();
         queries.update(&self.engine);
         let now = self.engine.now_ns();
         let backfills: Vec<Option<Backfill>> = self.engine.with_schema(|schema| {
-            let all = backfills::by_query(schema);
-            let ids = queries.known.iter().map(|known| &known.id);
-            let found = ids.map(|id| {
-                all.get(&(id.database.as_str(), id.query.name.as_str()))
+            let by_query = backfills::by_query(schema);
+            let ids = queries.runnable.iter().map(|tracked| &tracked.id);
+            let backfills = ids.map(|id| {
+                by_query
+                    .get(&(id.database.as_str(), id.query.name.as_str()))
                     .copied()
             });
-            found.map(Option::<&Backfill>::cloned).collect()
+            backfills.map(Option::<&Backfill>::cloned).collect()
         });
-        let known = queries.known.iter().zip(queries.candidates(&self.engine));
-        let known = known.zip(backfills).map(|((known, candidate), backfill)| {
-            let mut entry = entry(known, &candidate, self.last_failure(known), now);
-            entry["backfill"] = json!(backfill.as_ref().map(backfill_entry));
-            entry
-        });
+        let entries = queries
+            .runnable
+            .iter()
+            .zip(queries.candidates(&self.engine));
+        let entries = entries
+            .zip(backfills)
+            .map(|((tracked, candidate), backfill)| {
+                let mut entry = query_entry(tracked, &candidate, self.last_failure(tracked), now);
+                entry["backfill"] = json!(backfill.as_ref().map(backfill_entry));
+                entry
+            });
         let idle = queries.idle.iter().map(|(id, reason)| {
-            let mut entry = names(id);
+            let mut entry = base_entry(id);
             entry["state"] = json!("idle");
             entry["last_error"] = json!(reason);
             entry
         });
-        json!({ "continuous_queries": known.chain(idle).collect::<Vec<_>>() })
+        json!({ "continuous_queries": entries.chain(idle).collect::<Vec<_>>() })
     }
 
     /// The number of failures in a row and the error of the last run, on whichever node it ran.
-    fn last_failure(&self, known: &Known) -> (u32, Option<String>) {
+    fn last_failure(&self, tracked: &TrackedQuery) -> (u32, Option<String>) {
         match &self.cluster {
-            Some(cluster) => cluster.run_errors.get(&known.id.database, &known.id.query),
-            None => (known.failures, known.error.clone()),
+            Some(cluster) => cluster
+                .run_errors
+                .get(&tracked.id.database, &tracked.id.query),
+            None => (tracked.failures, tracked.error.clone()),
         }
     }
 }
 
-fn names(id: &Id) -> Value {
+fn base_entry(id: &ContinuousQueryId) -> Value {
     json!({ "database": id.database, "name": id.query.name })
 }
 
-fn entry(
-    known: &Known,
-    candidate: &Candidate,
+fn query_entry(
+    tracked: &TrackedQuery,
+    candidate: &RunCandidate,
     (failures, error): (u32, Option<String>),
     now: i64,
 ) -> Value {
-    let mut entry = names(&known.id);
-    entry["state"] = json!(match (known.is_running, failures) {
+    let mut entry = base_entry(&tracked.id);
+    entry["state"] = json!(match (tracked.is_running, failures) {
         (true, _) => "running",
         (false, 0) => "waiting",
         (false, _) => "failing",
     });
-    entry["last_run"] = json!(candidate.last.map(rfc3339));
-    entry["next_run"] = json!(rfc3339(candidate.due(now, i64::MIN)));
-    if let Some(done) = &known.done {
-        entry["from"] = json!(rfc3339(done.times.start));
-        entry["to"] = json!(rfc3339(done.times.end));
-        entry["points_written"] = json!(done.points);
-        entry["duration_seconds"] = json!(done.took.as_secs_f64());
+    entry["last_run"] = json!(candidate.last_run.map(rfc3339));
+    entry["next_run"] = json!(rfc3339(candidate.next_due(now, i64::MIN)));
+    if let Some(last_run) = &tracked.last_success {
+        entry["from"] = json!(rfc3339(last_run.times.start));
+        entry["to"] = json!(rfc3339(last_run.times.end));
+        entry["points_written"] = json!(last_run.points);
+        entry["duration_seconds"] = json!(last_run.duration.as_secs_f64());
     }
     entry["failures"] = json!(failures);
     entry["last_error"] = json!(error);
-    if let Some(skipped) = &known.skipped {
-        let statement = known.definition.select(skipped, now);
+    if let Some(skipped) = &tracked.skipped {
+        let statement = tracked.definition.select_for_range(skipped, now);
         entry["left_out"] = json!({
             "from": rfc3339(skipped.start),
             "to": rfc3339(skipped.end),

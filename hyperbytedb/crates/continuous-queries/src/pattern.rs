@@ -10,13 +10,13 @@ use regex_syntax::hir::literal::{ExtractKind, Extractor};
 
 /// A regular expression for the names of measurements.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Pattern {
+pub struct MeasurementPattern {
     pub text: String,
     /// Every matching name contains one of these. The empty literal stands for any name.
     literals: Vec<Vec<u8>>,
 }
 
-impl Pattern {
+impl MeasurementPattern {
     #[must_use]
     pub fn new(text: &str) -> Self {
         Self {
@@ -30,9 +30,9 @@ impl Pattern {
 fn required_literals(text: &str) -> Option<Vec<Vec<u8>>> {
     // The compiled expression has the text in the syntax of the library, which differs from Go's.
     let tree = regex_syntax::parse(compile_regex(text).ok()?.as_str()).ok()?;
-    let ends = [ExtractKind::Prefix, ExtractKind::Suffix];
-    let ends = ends.map(|kind| Extractor::new().kind(kind).extract(&tree));
-    let longest = ends.iter().max_by_key(|end| end.min_literal_len())?;
+    let affixes = [ExtractKind::Prefix, ExtractKind::Suffix];
+    let affixes = affixes.map(|kind| Extractor::new().kind(kind).extract(&tree));
+    let longest = affixes.iter().max_by_key(|affix| affix.min_literal_len())?;
     let literals = longest.literals()?.iter();
     Some(
         literals
@@ -43,26 +43,29 @@ fn required_literals(text: &str) -> Option<Vec<Vec<u8>>> {
 
 /// For each pattern, the indexes of the names that it matches, in ascending order.
 #[must_use]
-pub fn matches(patterns: &[&Pattern], names: &[&str]) -> Vec<Vec<usize>> {
+pub fn match_all(patterns: &[&MeasurementPattern], names: &[&str]) -> Vec<Vec<usize>> {
     let literals = patterns.iter().flat_map(|pattern| &pattern.literals);
-    let mut containing: HashMap<&[u8], Vec<usize>> = literals
+    let mut names_by_literal: HashMap<&[u8], Vec<usize>> = literals
         .map(|literal| (literal.as_slice(), Vec::new()))
         .collect();
-    let lengths: BTreeSet<usize> = containing.keys().map(|literal| literal.len()).collect();
+    let lengths: BTreeSet<usize> = names_by_literal
+        .keys()
+        .map(|literal| literal.len())
+        .collect();
     for (index, name) in names.iter().map(|name| name.as_bytes()).enumerate() {
         for length in lengths.range(..=name.len()) {
             for start in 0..=name.len() - length {
-                if let Some(found) = containing.get_mut(&name[start..start + length])
-                    && found.last() != Some(&index)
+                if let Some(indexes) = names_by_literal.get_mut(&name[start..start + length])
+                    && indexes.last() != Some(&index)
                 {
-                    found.push(index);
+                    indexes.push(index);
                 }
             }
         }
     }
     let matching = patterns.iter().map(|pattern| {
         let literals = pattern.literals.iter();
-        let candidates = literals.flat_map(|literal| &containing[literal.as_slice()]);
+        let candidates = literals.flat_map(|literal| &names_by_literal[literal.as_slice()]);
         let mut candidates: Vec<usize> = candidates.copied().collect();
         if candidates.is_empty() {
             return candidates;
@@ -94,17 +97,17 @@ mod tests {
 
     proptest! {
         #[test]
-        fn matches_are_those_of_trying_every_pair(
+        fn match_all_agrees_with_brute_force(
             texts in vec(vec(select(PARTS), 0..4).prop_map(|parts| parts.concat()), 1..4),
             names in vec("[abä1.]{0,4}", 0..12),
         ) {
-            let patterns: Vec<Pattern> = texts.iter().map(|text| Pattern::new(text)).collect();
+            let patterns: Vec<MeasurementPattern> = texts.iter().map(|text| MeasurementPattern::new(text)).collect();
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
-            let found = matches(&patterns.iter().collect::<Vec<_>>(), &names);
-            for (text, found) in texts.iter().zip(found) {
+            let actual = match_all(&patterns.iter().collect::<Vec<_>>(), &names);
+            for (text, actual) in texts.iter().zip(actual) {
                 let regex = compile_regex(text).unwrap();
                 let expected: Vec<usize> = (0..names.len()).filter(|index| regex.is_match(names[*index])).collect();
-                prop_assert_eq!(found, expected, "{}", text);
+                prop_assert_eq!(actual, expected, "{}", text);
             }
         }
     }

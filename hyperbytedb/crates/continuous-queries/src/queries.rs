@@ -7,23 +7,23 @@ use std::time::{Duration, Instant};
 
 use storage::{ContinuousQuery, Engine, Schema};
 
-use super::definition::Definition;
-use super::order::Order;
-use super::plan::{Candidate, State};
-use super::sources::Retention;
+use super::definition::QueryDefinition;
+use super::order::DependencyOrder;
+use super::plan::{RunCandidate, RunState};
+use super::sources::SourceRetention;
 
 /// The delay after the first failure of a query, which doubles with each further failure.
-const REST_MIN: Duration = Duration::from_secs(10);
-const REST_MAX: Duration = Duration::from_secs(600);
+const MIN_BACKOFF: Duration = Duration::from_secs(10);
+const MAX_BACKOFF: Duration = Duration::from_secs(600);
 
 /// Identifies a query. A query that is dropped and created again has another id.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Id {
+pub struct ContinuousQueryId {
     pub database: String,
     pub query: ContinuousQuery,
 }
 
-impl Id {
+impl ContinuousQueryId {
     /// The end of the millisecond in which the query was created. The query does not cover intervals that ended before.
     #[must_use]
     pub fn created_ns(&self) -> i64 {
@@ -41,15 +41,15 @@ impl Id {
 
 /// A query that can run.
 #[derive(Debug)]
-pub struct Known {
-    pub id: Id,
-    pub definition: Arc<Definition>,
+pub struct TrackedQuery {
+    pub id: ContinuousQueryId,
+    pub definition: Arc<QueryDefinition>,
     pub is_running: bool,
     /// The number of failures since the last successful run.
     pub failures: u32,
-    rests_until: Option<Instant>,
+    retry_at: Option<Instant>,
     /// The last successful run on this node.
-    pub done: Option<Done>,
+    pub last_success: Option<CompletedRun>,
     /// The error of the last run, if it failed.
     pub error: Option<String>,
     /// The time range that was skipped, because it lay too far back.
@@ -58,126 +58,129 @@ pub struct Known {
 
 /// A successful run.
 #[derive(Debug, Clone)]
-pub struct Done {
+pub struct CompletedRun {
     pub times: Range<i64>,
     /// The number of points written.
     pub points: usize,
-    pub took: Duration,
+    pub duration: Duration,
 }
 
 /// A failed run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failure {
+pub struct RunFailure {
     pub message: String,
-    pub cause: Cause,
+    pub cause: FailureCause,
 }
 
 /// The kinds of failures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cause {
+pub enum FailureCause {
     /// Some points were rejected, and all others were written.
-    Refused,
+    PartialWrite,
     /// The statement cannot be executed as it is.
     Invalid,
     /// A privilege, a database or a retention policy is missing. A retry fails until somebody provides it.
     Blocked,
     /// A retry may succeed.
-    Passing,
+    Transient,
 }
 
-impl Failure {
+impl RunFailure {
     /// Returns true if a retry would fail in the same way.
     #[must_use]
-    pub fn is_final(&self) -> bool {
-        matches!(self.cause, Cause::Refused | Cause::Invalid)
+    pub fn is_permanent(&self) -> bool {
+        matches!(
+            self.cause,
+            FailureCause::PartialWrite | FailureCause::Invalid
+        )
     }
 }
 
 /// All queries, in the order of their creation.
 #[derive(Debug, Default)]
-pub struct Queries {
+pub struct QueryRegistry {
     /// Includes the queries that never run.
-    ids: Vec<Id>,
-    pub known: Vec<Known>,
-    /// The dependencies between the queries in `known`.
-    pub order: Order,
+    ids: Vec<ContinuousQueryId>,
+    pub runnable: Vec<TrackedQuery>,
+    /// The dependencies between the queries in `runnable`.
+    pub order: DependencyOrder,
     /// The queries that never run, with the reason.
-    pub idle: Vec<(Id, String)>,
+    pub idle: Vec<(ContinuousQueryId, String)>,
 }
 
-impl Known {
-    fn new(id: Id, definition: Definition) -> Self {
+impl TrackedQuery {
+    fn new(id: ContinuousQueryId, definition: QueryDefinition) -> Self {
         Self {
             id,
             definition: Arc::new(definition),
             is_running: false,
             failures: 0,
-            rests_until: None,
-            done: None,
+            retry_at: None,
+            last_success: None,
             error: None,
             skipped: None,
         }
     }
 
     /// Records the end of a run. Returns true if it is not retried.
-    pub fn end(&mut self, ended: Result<Done, Failure>, now: Instant) -> bool {
+    pub fn finish_run(&mut self, outcome: Result<CompletedRun, RunFailure>, now: Instant) -> bool {
         self.is_running = false;
-        let failure = match ended {
-            Ok(done) => {
-                self.done = Some(done);
+        let failure = match outcome {
+            Ok(completed) => {
+                self.last_success = Some(completed);
                 self.error = None;
                 None
             }
             Err(failure) => {
-                let is_final = failure.is_final();
+                let is_permanent = failure.is_permanent();
                 self.error = Some(failure.message);
-                Some(is_final)
+                Some(is_permanent)
             }
         };
         if failure == Some(false) {
             let doublings = self.failures.min(16);
-            let rest = REST_MIN.saturating_mul(1 << doublings).min(REST_MAX);
+            let backoff = MIN_BACKOFF.saturating_mul(1 << doublings).min(MAX_BACKOFF);
             self.failures += 1;
-            self.rests_until = Some(now + rest);
+            self.retry_at = Some(now + backoff);
             return false;
         }
         self.failures = 0;
-        self.rests_until = None;
+        self.retry_at = None;
         true
     }
 
-    fn state(&self, now: Instant) -> State {
-        match self.rests_until {
-            _ if self.is_running => State::Runs,
-            Some(until) if now < until => State::Rests,
-            _ => State::Idle,
+    fn state(&self, now: Instant) -> RunState {
+        match self.retry_at {
+            _ if self.is_running => RunState::Running,
+            Some(retry_at) if now < retry_at => RunState::BackingOff,
+            _ => RunState::Idle,
         }
     }
 }
 
-impl Queries {
+impl QueryRegistry {
     /// Reloads the queries if the schema has changed them. The schema is locked only to compare and copy their texts.
     pub fn update(&mut self, engine: &Engine) {
-        let Some(ids) = engine.with_schema(|schema| self.changed(schema)) else {
+        let Some(ids) = engine.with_schema(|schema| self.changed_ids(schema)) else {
             return;
         };
-        let before = std::mem::take(&mut self.known).into_iter();
-        let mut before: HashMap<(String, String), Known> = before
-            .map(|known| {
-                let id = &known.id;
-                ((id.database.clone(), id.query.name.clone()), known)
+        let previous = std::mem::take(&mut self.runnable).into_iter();
+        let mut previous: HashMap<(String, String), TrackedQuery> = previous
+            .map(|tracked| {
+                let id = &tracked.id;
+                ((id.database.clone(), id.query.name.clone()), tracked)
             })
             .collect();
         self.idle.clear();
         for id in &ids {
-            let held = before.remove(&(id.database.clone(), id.query.name.clone()));
-            if let Some(held) = held.filter(|held| held.id == *id) {
-                self.known.push(held);
+            let existing = previous.remove(&(id.database.clone(), id.query.name.clone()));
+            if let Some(existing) = existing.filter(|existing| existing.id == *id) {
+                self.runnable.push(existing);
                 continue;
             }
             let id = id.clone();
-            match Definition::parse(&id.query.text, id.created_ns()) {
-                Ok(Some(definition)) => self.known.push(Known::new(id, definition)),
+            match QueryDefinition::parse(&id.query.text, id.created_ns()) {
+                Ok(Some(definition)) => self.runnable.push(TrackedQuery::new(id, definition)),
                 Ok(None) => {
                     let reason =
                         "the query has no aggregate over GROUP BY time(…), so it never runs";
@@ -187,52 +190,56 @@ impl Queries {
             }
         }
         self.ids = ids;
-        let definitions = self.known.iter().map(|known| &*known.definition);
-        self.order = Order::new(&definitions.collect::<Vec<_>>());
+        let definitions = self.runnable.iter().map(|tracked| &*tracked.definition);
+        self.order = DependencyOrder::new(&definitions.collect::<Vec<_>>());
     }
 
     /// All queries, or `None` if they are unchanged.
-    fn changed(&self, schema: &Schema) -> Option<Vec<Id>> {
+    fn changed_ids(&self, schema: &Schema) -> Option<Vec<ContinuousQueryId>> {
         let mut queries: Vec<(&String, &ContinuousQuery)> = Vec::new();
         for database in schema.databases.values() {
-            let own = database.continuous_queries.iter();
-            queries.extend(own.map(|query| (&database.name, query)));
+            let database_queries = database.continuous_queries.iter();
+            queries.extend(database_queries.map(|query| (&database.name, query)));
         }
         queries.sort_by_key(|(_, query)| query.created);
-        let held = self.ids.iter().map(|id| (&id.database, &id.query));
-        if held.eq(queries.iter().copied()) {
+        let current = self.ids.iter().map(|id| (&id.database, &id.query));
+        if current.eq(queries.iter().copied()) {
             return None;
         }
-        let ids = queries.into_iter().map(|(database, query)| Id {
-            database: database.clone(),
-            query: query.clone(),
-        });
+        let ids = queries
+            .into_iter()
+            .map(|(database, query)| ContinuousQueryId {
+                database: database.clone(),
+                query: query.clone(),
+            });
         Some(ids.collect())
     }
 
     /// The query with the given id, if it still exists.
-    pub fn get_mut(&mut self, id: &Id) -> Option<&mut Known> {
-        let older = self
-            .known
-            .partition_point(|known| known.id.query.created < id.query.created);
-        self.known[older..].iter_mut().find(|known| known.id == *id)
+    pub fn get_mut(&mut self, id: &ContinuousQueryId) -> Option<&mut TrackedQuery> {
+        let start = self
+            .runnable
+            .partition_point(|tracked| tracked.id.query.created < id.query.created);
+        self.runnable[start..]
+            .iter_mut()
+            .find(|tracked| tracked.id == *id)
     }
 
-    /// The planning state of each query, in the order of `known`.
+    /// The planning state of each query, in the order of `runnable`.
     #[must_use]
-    pub fn candidates(&self, engine: &Engine) -> Vec<Candidate> {
-        let moment = Instant::now();
-        let candidates = self.known.iter().map(|known| {
-            let id = &known.id;
+    pub fn candidates(&self, engine: &Engine) -> Vec<RunCandidate> {
+        let now = Instant::now();
+        let candidates = self.runnable.iter().map(|tracked| {
+            let id = &tracked.id;
             let key = (id.database.clone(), id.query.name.clone());
-            let retention = Retention::new(&known.definition, engine);
-            Candidate {
-                schedule: known.definition.schedule,
+            let retention = SourceRetention::new(&tracked.definition, engine);
+            RunCandidate {
+                schedule: tracked.definition.schedule,
                 created: id.created_ns(),
-                last: engine.with_schema(|schema| schema.last_runs.get(&key).copied()),
-                state: known.state(moment),
-                failures: known.failures,
-                kept_since: retention.kept_since,
+                last_run: engine.with_schema(|schema| schema.last_runs.get(&key).copied()),
+                state: tracked.state(now),
+                failures: tracked.failures,
+                retained_since: retention.retained_since,
                 expired_before: retention.expired_before,
             }
         });

@@ -4,63 +4,73 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use auth::{Users, authorize};
+use auth::{Authenticator, authorize};
 use influxql::ast::{Query, SelectStatement, Statement};
 use query::error::QueryError;
 use services::statements::{QueryService, spawn_query};
 
-use super::queries::{Cause, Failure, Id};
+use super::queries::{ContinuousQueryId, FailureCause, RunFailure};
 
 /// Runs continuous queries, for their schedule and for backfills.
 #[derive(Clone)]
-pub struct Runner {
+pub struct QueryRunner {
     pub service: QueryService,
     /// Needed to run each query with the privileges of its owner.
-    pub users: Arc<Users>,
+    pub users: Arc<Authenticator>,
     pub timeout: Option<Duration>,
 }
 
 /// The result of a run that is not repeated.
 #[derive(Debug, Default)]
-pub struct Written {
+pub struct RunOutput {
     pub points: usize,
     /// Why some points are missing. An invalid statement takes precedence over rejected points.
-    pub missing: Option<Failure>,
+    pub failure: Option<RunFailure>,
 }
 
 /// Cancels a blocking run when its future is dropped.
-struct Cancel(Arc<AtomicBool>);
+struct CancelOnDrop(Arc<AtomicBool>);
 
-impl Drop for Cancel {
+impl Drop for CancelOnDrop {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
 }
 
-impl Runner {
+impl QueryRunner {
     /// Executes batches of statements in order and writes the points. A batch that can never succeed does not stop the
     /// others.
     ///
     /// # Errors
     /// When a batch fails and a retry may succeed.
-    pub async fn run(&self, id: &Id, batches: &[Vec<SelectStatement>]) -> Result<Written, Failure> {
-        let mut written = Written::default();
+    pub async fn run(
+        &self,
+        id: &ContinuousQueryId,
+        batches: &[Vec<SelectStatement>],
+    ) -> Result<RunOutput, RunFailure> {
+        let mut output = RunOutput::default();
         for batch in batches {
             match self.run_batch(id, batch.clone()).await {
-                Ok(points) => written.points += points,
-                Err(failure) if !failure.is_final() => return Err(failure),
-                Err(failure) if failure.cause == Cause::Invalid => written.missing = Some(failure),
-                Err(failure) => written.missing = written.missing.or(Some(failure)),
+                Ok(points) => output.points += points,
+                Err(failure) if !failure.is_permanent() => return Err(failure),
+                Err(failure) if failure.cause == FailureCause::Invalid => {
+                    output.failure = Some(failure)
+                }
+                Err(failure) => output.failure = output.failure.or(Some(failure)),
             }
         }
-        Ok(written)
+        Ok(output)
     }
 
-    async fn run_batch(&self, id: &Id, selects: Vec<SelectStatement>) -> Result<usize, Failure> {
+    async fn run_batch(
+        &self,
+        id: &ContinuousQueryId,
+        selects: Vec<SelectStatement>,
+    ) -> Result<usize, RunFailure> {
         if let Some(select) = selects.first() {
-            self.check_rights(select, id)?;
+            self.check_privileges(select, id)?;
         }
-        let cancel = Cancel(Arc::default());
+        let cancel = CancelOnDrop(Arc::default());
         let (cancelled, service) = (cancel.0.clone(), self.service.clone());
         let (database, timeout) = (id.database.clone(), self.timeout);
         let span = tracing::debug_span!("continuous_query", database, name = id.query.name);
@@ -69,31 +79,35 @@ impl Runner {
         };
         let points = spawn_query(run).await;
         let points = points.unwrap_or(Err(QueryError::Killed));
-        points.map_err(|error| failure(&error))
+        points.map_err(|error| classify_error(&error))
     }
 
     /// Checks that the owner still has the privileges for the query's sources and target.
-    fn check_rights(&self, select: &SelectStatement, id: &Id) -> Result<(), Failure> {
+    fn check_privileges(
+        &self,
+        select: &SelectStatement,
+        id: &ContinuousQueryId,
+    ) -> Result<(), RunFailure> {
         // The privileges may be granted again.
-        let again = |message| Failure {
+        let blocked = |message| RunFailure {
             message,
-            cause: Cause::Blocked,
+            cause: FailureCause::Blocked,
         };
         let owner = id.query.owner.as_deref();
-        let identity = self.users.named(owner).map_err(|error| {
+        let identity = self.users.identity_by_name(owner).map_err(|error| {
             let owner = owner.unwrap_or_default();
-            again(format!("cannot run as its owner {owner:?}: {error}"))
+            blocked(format!("cannot run as its owner {owner:?}: {error}"))
         })?;
         let query = Query {
             statements: vec![Statement::Select(Box::new(select.clone()))],
         };
-        authorize(&identity, &query, &id.database).map_err(|error| again(error.to_string()))
+        authorize(&identity, &query, &id.database).map_err(|error| blocked(error.to_string()))
     }
 }
 
 /// Converts the error of a statement.
-pub fn failure(error: &QueryError) -> Failure {
-    Failure {
+pub fn classify_error(error: &QueryError) -> RunFailure {
+    RunFailure {
         message: match error {
             QueryError::Timeout => {
                 "the query ran longer than the limit (continuous_queries.timeout)".to_string()
@@ -101,10 +115,12 @@ pub fn failure(error: &QueryError) -> Failure {
             other => other.to_string(),
         },
         cause: match error {
-            QueryError::Refused(_) => Cause::Refused,
-            QueryError::Invalid(_) => Cause::Invalid,
-            QueryError::DatabaseNotFound(_) | QueryError::PolicyNotFound(_) => Cause::Blocked,
-            _ => Cause::Passing,
+            QueryError::WriteRejected(_) => FailureCause::PartialWrite,
+            QueryError::Invalid(_) => FailureCause::Invalid,
+            QueryError::DatabaseNotFound(_) | QueryError::PolicyNotFound(_) => {
+                FailureCause::Blocked
+            }
+            _ => FailureCause::Transient,
         },
     }
 }
@@ -114,8 +130,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_another_try_cannot_change_is_final() {
-        assert!(failure(&QueryError::Refused("field type conflict".into())).is_final());
+    fn retryable_errors_are_not_permanent() {
+        assert!(
+            classify_error(&QueryError::WriteRejected("field type conflict".into())).is_permanent()
+        );
         for error in [
             QueryError::Timeout,
             QueryError::Killed,
@@ -123,7 +141,7 @@ mod tests {
             QueryError::DatabaseNotFound("db".into()),
             QueryError::Unavailable("full".into()),
         ] {
-            assert!(!failure(&error).is_final(), "{error}");
+            assert!(!classify_error(&error).is_permanent(), "{error}");
         }
     }
 }

@@ -3,7 +3,7 @@
 //! A query runs at the end of each `GROUP BY time` interval, or as often as `RESAMPLE EVERY` says. A run covers the
 //! intervals within `FOR`, as in InfluxDB 1.8 (`services/continuous_querier/service.go`).
 //!
-//! Two rules go beyond InfluxDB, which loses intervals without them. All boundaries come from [`Buckets`], so a run never
+//! Two rules go beyond InfluxDB, which loses intervals without them. All boundaries come from [`TimeBuckets`], so a run never
 //! begins or ends inside an interval of its own `SELECT`, whatever the offset and the time zone. And a run reaches back
 //! at least to the interval in which the previous run was due, so every interval is computed once after it has ended,
 //! even if `EVERY` is not a multiple or divisor of it.
@@ -12,9 +12,9 @@ use std::ops::Range;
 
 use influxql::Period;
 use query::scan::TimeBounds;
-use query::window::months::Months;
-use query::window::{Buckets, MAX_TIME, MIN_TIME, zone_offset};
-use query::zone::Zone;
+use query::window::months::MonthBuckets;
+use query::window::{MAX_TIME, MIN_TIME, TimeBuckets, zone_offset};
+use query::zone::ZoneOffsets;
 
 /// The schedule of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,9 +24,9 @@ pub struct Schedule {
     /// The offset of the intervals, in nanoseconds.
     pub offset: i64,
     /// `RESAMPLE EVERY`.
-    pub every: Option<Period>,
+    pub resample_every: Option<Period>,
     /// `RESAMPLE FOR`.
-    pub span: Option<Period>,
+    pub resample_for: Option<Period>,
     /// The time zone that determines the start of days and months.
     pub zone: Option<chrono_tz::Tz>,
     /// The number of earlier intervals that the result of an interval depends on: 1 for `derivative(mean(v))`.
@@ -34,66 +34,67 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    fn every(&self) -> Period {
-        self.every.unwrap_or(self.interval)
+    fn run_period(&self) -> Period {
+        self.resample_every.unwrap_or(self.interval)
     }
 
     /// The length of the time range that a run covers.
-    fn span(&self) -> Period {
-        self.span.unwrap_or(self.interval.longer(self.every()))
+    fn covered_period(&self) -> Period {
+        self.resample_for
+            .unwrap_or(self.interval.longer(self.run_period()))
     }
 
     /// Returns true if the last run that computes an interval covers earlier ones, too.
     #[must_use]
-    pub fn looks_back(&self) -> bool {
-        self.span().mean() > self.interval.mean()
+    pub fn covers_earlier_intervals(&self) -> bool {
+        self.covered_period().mean_nanos() > self.interval.mean_nanos()
     }
 
     /// The earliest time that a run covers if its latest interval begins at `start`.
     #[must_use]
     pub fn covers_from(&self, start: i64) -> i64 {
-        if !self.looks_back() {
+        if !self.covers_earlier_intervals() {
             return start;
         }
-        let from = self.earlier(self.interval_end(start), self.span());
-        self.first_from(from).min(start)
+        let from = self.subtract_period(self.interval_end(start), self.covered_period());
+        self.first_start_from(from).min(start)
     }
 
-    /// When the next run is due after a run that was recorded as `last` by [`Schedule::noted`].
+    /// When the next run is due after a run that was recorded as `last` by [`Schedule::checkpoint_for`].
     #[must_use]
-    pub fn next(&self, last: i64) -> i64 {
-        self.window(last, self.every()).1
+    pub fn next_due(&self, last: i64) -> i64 {
+        self.window(last, self.run_period()).1
     }
 
     /// The time to record for a run at `now`: the latest time at which a run was due.
     #[must_use]
-    pub fn noted(&self, now: i64) -> i64 {
-        self.window(now, self.every()).0
+    pub fn checkpoint_for(&self, now: i64) -> i64 {
+        self.window(now, self.run_period()).0
     }
 
     /// The time range of a run at `now` that was due at `due`, or `None` if no interval has ended yet. The range
     /// includes the intervals missed between the two.
     #[must_use]
-    pub fn range(&self, due: i64, now: i64) -> Option<Range<i64>> {
-        let unfinished = self.start_of(self.noted(due.saturating_sub(1)));
-        let resampled = self.first_from(self.earlier(due, self.span()));
-        let range = unfinished.min(resampled)..self.end(now);
+    pub fn run_range(&self, due: i64, now: i64) -> Option<Range<i64>> {
+        let unfinished = self.interval_start(self.checkpoint_for(due.saturating_sub(1)));
+        let resampled = self.first_start_from(self.subtract_period(due, self.covered_period()));
+        let range = unfinished.min(resampled)..self.run_end(now);
         (!range.is_empty()).then_some(range)
     }
 
     /// The end of the latest interval that a run at `now` computes: the current one if runs are more frequent.
-    fn end(&self, now: i64) -> i64 {
-        let ended = self.start_of(now);
-        if self.every().mean() >= self.interval.mean() {
-            return ended;
+    fn run_end(&self, now: i64) -> i64 {
+        let current_start = self.interval_start(now);
+        if self.run_period().mean_nanos() >= self.interval.mean_nanos() {
+            return current_start;
         }
-        self.interval_end(self.earlier(now, self.every()))
-            .max(ended)
+        self.interval_end(self.subtract_period(now, self.run_period()))
+            .max(current_start)
     }
 
     /// The start of the interval that contains a time.
     #[must_use]
-    pub fn start_of(&self, time: i64) -> i64 {
+    pub fn interval_start(&self, time: i64) -> i64 {
         self.window(time, self.interval).0
     }
 
@@ -105,7 +106,7 @@ impl Schedule {
 
     /// The start of the first interval that begins at or after a time.
     #[must_use]
-    pub fn first_from(&self, time: i64) -> i64 {
+    pub fn first_start_from(&self, time: i64) -> i64 {
         let (start, end) = self.window(time, self.interval);
         if start >= time { start } else { end }
     }
@@ -113,17 +114,18 @@ impl Schedule {
     /// The start of the first interval whose result depends on no point before a time.
     #[must_use]
     pub fn first_complete_from(&self, time: i64) -> i64 {
-        (0..self.previous_intervals)
-            .fold(self.first_from(time), |start, _| self.interval_end(start))
+        (0..self.previous_intervals).fold(self.first_start_from(time), |start, _| {
+            self.interval_end(start)
+        })
     }
 
     /// The start of the interval that begins about `count` intervals after another.
     #[must_use]
-    pub fn skip(&self, start: i64, count: i64) -> i64 {
-        let interval = self.interval.mean();
+    pub fn advance(&self, start: i64, count: i64) -> i64 {
+        let interval = self.interval.mean_nanos();
         // Half an interval more, since their lengths differ.
         let length = interval.saturating_mul(count).saturating_add(interval / 2);
-        self.start_of(start.saturating_add(length))
+        self.interval_start(start.saturating_add(length))
             .max(self.interval_end(start))
     }
 
@@ -131,9 +133,9 @@ impl Schedule {
     fn window(&self, time: i64, period: Period) -> (i64, i64) {
         let every = match period {
             Period::Fixed(every) => every,
-            Period::Months(months) => return self.months(months, time),
+            Period::Months(months) => return self.month_window(months, time),
         };
-        let buckets = Buckets {
+        let buckets = TimeBuckets {
             every,
             offset: self.offset % every,
             months: 0,
@@ -148,44 +150,46 @@ impl Schedule {
     }
 
     /// The start and the end of the calendar months that contain a time.
-    fn months(&self, months: u32, time: i64) -> (i64, i64) {
+    fn month_window(&self, month_window: u32, time: i64) -> (i64, i64) {
         let (start, end) = self
-            .calendar(months)
+            .calendar(month_window)
             .window(time.saturating_sub(self.offset));
-        let moved = |time: i64| time.saturating_add(self.offset);
-        (moved(start), moved(end))
+        let shift = |time: i64| time.saturating_add(self.offset);
+        (shift(start), shift(end))
     }
 
-    fn calendar(&self, months: u32) -> Months {
-        Months {
+    fn calendar(&self, months: u32) -> MonthBuckets {
+        MonthBuckets {
             length: months.into(),
-            zone: self.zone.map(Zone::of),
+            zone: self.zone.map(ZoneOffsets::get),
         }
     }
 
     /// Subtracts a period from a time, in the wall-clock time of the zone.
-    fn earlier(&self, time: i64, period: Period) -> i64 {
+    fn subtract_period(&self, time: i64, period: Period) -> i64 {
         match period {
-            Period::Months(months) => self.months_earlier(time, months.into()),
+            Period::Months(months) => self.subtract_months(time, months.into()),
             Period::Fixed(length) => {
                 let earlier = time.saturating_sub(length);
-                let east = |time| self.zone.map_or(0, |zone| zone_offset(zone, time));
-                let change = east(time) - east(earlier);
+                let utc_offset = |time| self.zone.map_or(0, |zone| zone_offset(zone, time));
+                let change = utc_offset(time) - utc_offset(earlier);
                 earlier.saturating_add(if change.abs() < length { change } else { 0 })
             }
         }
     }
 
-    fn months_earlier(&self, time: i64, months: i64) -> i64 {
+    fn subtract_months(&self, time: i64, months: i64) -> i64 {
         let calendar = self.calendar(1);
-        let month = calendar.number(time);
-        let into = time.saturating_sub(calendar.start(month));
+        let month = calendar.index(time);
+        let offset_in_month = time.saturating_sub(calendar.start(month));
         let (start, end) = (
             calendar.start(month - months),
             calendar.start(month - months + 1),
         );
         // A month can be too short for the day.
-        start.saturating_add(into).min(end.saturating_sub(1))
+        start
+            .saturating_add(offset_in_month)
+            .min(end.saturating_sub(1))
     }
 }
 

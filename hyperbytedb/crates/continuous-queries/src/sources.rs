@@ -10,29 +10,33 @@ use points::FieldType;
 use query::expression::compile_regex;
 use storage::{Engine, Policy, Schema, Table, shard_group};
 
-use super::definition::Definition;
+use super::definition::QueryDefinition;
 use super::schedule::Schedule;
 
 /// What retention has removed from the sources of a query. Times are nanoseconds since 1970.
-pub struct Retention {
+pub struct SourceRetention {
     /// The time since which the policies of all sources keep their points.
-    pub kept_since: i64,
+    pub retained_since: i64,
     /// Points before this time may have expired before a policy was lengthened.
     pub expired_before: i64,
 }
 
-impl Retention {
+impl SourceRetention {
     #[must_use]
-    pub fn new(definition: &Definition, engine: &Engine) -> Self {
+    pub fn new(definition: &QueryDefinition, engine: &Engine) -> Self {
         let sources = definition.sources();
         engine.with_schema(|schema| {
-            let policies = || sources.iter().filter_map(|source| policy(source, schema));
-            let kept_since = policies().map(|policy| engine.kept_since(policy)).max();
+            let policies = || {
+                sources
+                    .iter()
+                    .filter_map(|source| find_policy(source, schema))
+            };
+            let retained_since = policies().map(|policy| engine.retained_since(policy)).max();
             let expired_before = policies()
                 .filter_map(|policy| policy.expired_before_ns)
                 .max();
             Self {
-                kept_since: kept_since.unwrap_or(i64::MIN),
+                retained_since: retained_since.unwrap_or(i64::MIN),
                 expired_before: expired_before.unwrap_or(i64::MIN),
             }
         })
@@ -40,7 +44,7 @@ impl Retention {
 }
 
 /// The retention policy of a measurement. Stored queries name it and its database.
-pub fn policy<'a>(measurement: &Measurement, schema: &'a Schema) -> Option<&'a Policy> {
+pub fn find_policy<'a>(measurement: &Measurement, schema: &'a Schema) -> Option<&'a Policy> {
     let database = schema.databases.get(measurement.database.as_deref()?)?;
     database
         .policy(measurement.retention_policy.as_deref())
@@ -55,11 +59,11 @@ type FieldTypes = HashMap<(Option<usize>, String), FieldType>;
 
 impl SourceTables {
     #[must_use]
-    pub fn new(definition: &Definition, engine: &Engine) -> Self {
+    pub fn new(definition: &QueryDefinition, engine: &Engine) -> Self {
         let sources = definition.sources().into_iter();
         Self(
             sources
-                .filter_map(|source| tables(source, engine))
+                .filter_map(|source| source_tables(source, engine))
                 .flatten()
                 .collect(),
         )
@@ -85,7 +89,7 @@ impl SourceTables {
     pub fn has_mixed_types(&self) -> bool {
         let mut types = HashMap::new();
         let mut fields = self.0.iter().flat_map(|(table, _)| table.field_types());
-        fields.any(|(name, found)| *types.entry(name).or_insert(found) != found)
+        fields.any(|(name, field_type)| *types.entry(name).or_insert(field_type) != field_type)
     }
 
     /// Splits whole intervals wherever a field changes its type. A statement reads a field in one type only, so across
@@ -105,16 +109,20 @@ impl SourceTables {
                 .map(|(_, duration)| shard_group(start, *duration).1);
             let next_group = group_ends.min().unwrap_or(i64::MAX).saturating_add(1);
             let end = schedule
-                .start_of(next_group)
+                .interval_start(next_group)
                 .max(schedule.interval_end(start));
-            let found = self.field_types(start..end.min(times.end));
-            let differs = |(key, found)| types.get(key).is_some_and(|before| before != found);
-            if found.iter().any(differs) {
+            let current_types = self.field_types(start..end.min(times.end));
+            let differs = |(key, field_type)| {
+                types
+                    .get(key)
+                    .is_some_and(|previous| previous != field_type)
+            };
+            if current_types.iter().any(differs) {
                 parts.push(part_start..start);
                 part_start = start;
                 types.clear();
             }
-            types.extend(found);
+            types.extend(current_types);
             start = end;
         }
         parts.push(part_start..times.end);
@@ -126,10 +134,10 @@ impl SourceTables {
         for (index, (table, duration)) in self.0.iter().enumerate() {
             let from = shard_group(times.start, *duration).0;
             let to = shard_group(times.end - 1, *duration).1;
-            for (name, found) in table.fields_in((from, to)) {
-                let common = types.entry((None, name.clone())).or_insert(found);
-                *common = found.min(*common);
-                types.insert((Some(index), name), found);
+            for (name, field_type) in table.fields_in((from, to)) {
+                let common = types.entry((None, name.clone())).or_insert(field_type);
+                *common = field_type.min(*common);
+                types.insert((Some(index), name), field_type);
             }
         }
         types
@@ -137,14 +145,14 @@ impl SourceTables {
 }
 
 /// The tables of a source. Patterns are matched after the schema is unlocked.
-fn tables(source: &Measurement, engine: &Engine) -> Option<Vec<(Arc<Table>, i64)>> {
+fn source_tables(source: &Measurement, engine: &Engine) -> Option<Vec<(Arc<Table>, i64)>> {
     let database = source.database.as_deref()?;
     let (policy, mut tables) = engine.with_schema(|schema| {
         let tables = match &source.name {
-            MeasurementName::Name(name) => schema.tables_of(database, name),
+            MeasurementName::Name(name) => schema.measurement_tables(database, name),
             _ => schema.tables(Some(database)),
         };
-        Some((policy(source, schema)?.clone(), tables))
+        Some((find_policy(source, schema)?.clone(), tables))
     })?;
     tables.retain(|table| table.policy() == policy.name);
     if let MeasurementName::Regex(pattern) = &source.name {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use storage::{Engine, StorageError};
 
 use super::columns::{ExportColumn, FileContext, name_columns};
-use super::{Asked, is_measurement_unknown, tables};
+use super::{ExportRequest, is_measurement_unknown, selected_tables};
 
 /// A day (in UTC) of a measurement.
 #[derive(Debug, Clone, Serialize)]
@@ -65,10 +65,10 @@ pub fn expired_before(
     engine.with_schema(|schema| {
         let policies = schema.database(database)?.policies.iter();
         let times = policies.map(|policy| {
-            let earlier = policy.expired_before_ns.unwrap_or(i64::MIN);
+            let recorded = policy.expired_before_ns.unwrap_or(i64::MIN);
             (
                 policy.name.clone(),
-                policy.cutoff(engine.now_ns()).max(earlier),
+                policy.cutoff(engine.now_ns()).max(recorded),
             )
         });
         Ok(times.filter(|(_, ns)| *ns > i64::MIN).collect())
@@ -79,28 +79,28 @@ pub fn expired_before(
 ///
 /// # Errors
 /// When the database does not exist, or files cannot be written.
-pub fn days(engine: &Engine, asked: &Asked) -> Result<ExportDays, StorageError> {
+pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays, StorageError> {
     engine.flush()?;
-    let (database, tables) = tables(engine, asked)?;
+    let (database, tables) = selected_tables(engine, request)?;
     let date = |ns| {
         DateTime::from_timestamp_nanos(ns)
             .format("%Y-%m-%d")
             .to_string()
     };
-    let kept_since = database.policies.iter().map(|policy| {
+    let retained_since = database.policies.iter().map(|policy| {
         let cutoff = policy.cutoff(engine.now_ns());
         (
             policy.name.clone(),
             (cutoff > i64::MIN).then(|| date(cutoff)),
         )
     });
-    let of_table = |(name, _): super::Exported| {
-        let days = engine.days(&name, asked.time).into_iter();
+    let table_days = |(name, _): super::ExportedTable| {
+        let days = engine.day_fingerprints(&name, request.time).into_iter();
         days.map(move |day| ExportDay {
             policy: name.policy.clone(),
             measurement: name.measurement.clone(),
             date: date(day.start),
-            state: day.state,
+            state: day.fingerprint,
         })
     };
     let measurements = tables.iter().map(|(name, table)| MeasurementColumns {
@@ -119,9 +119,9 @@ pub fn days(engine: &Engine, asked: &Asked) -> Result<ExportDays, StorageError> 
         policies: policies.collect(),
         created: database.created.0,
         measurements: measurements.collect(),
-        days: tables.into_iter().flat_map(of_table).collect(),
-        expired_before: expired_before(engine, &asked.database)?,
-        unknown_measurement: is_measurement_unknown(engine, asked),
-        kept_since: kept_since.collect(),
+        days: tables.into_iter().flat_map(table_days).collect(),
+        expired_before: expired_before(engine, &request.database)?,
+        unknown_measurement: is_measurement_unknown(engine, request),
+        kept_since: retained_since.collect(),
     })
 }

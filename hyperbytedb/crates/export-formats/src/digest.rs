@@ -8,18 +8,18 @@ use points::{FieldType, TagSet};
 use serde_json::{Value, json};
 use storage::{Engine, StorageError, TableName};
 
-use super::{Asked, CHUNK_BYTES, tables};
+use super::{CHUNK_BYTES, ExportRequest, selected_tables};
 
 /// The values that a digest covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Each {
+pub enum DigestGranularity {
     Measurement,
     /// One field of one series, with values of one type.
     Field,
 }
 
 /// The digests of one series by field and type.
-type Fields = BTreeMap<(String, FieldType), ValueDigest>;
+type FieldDigests = BTreeMap<(String, FieldType), ValueDigest>;
 
 /// Writes a line of JSON for each digest, with the members `values` and `sum` (hexadecimal). See [`visit_digests`].
 ///
@@ -27,40 +27,42 @@ type Fields = BTreeMap<(String, FieldType), ValueDigest>;
 /// When the database does not exist, or a file is corrupt.
 pub fn write_digests(
     engine: &Engine,
-    asked: &Asked,
-    each: Each,
+    request: &ExportRequest,
+    granularity: DigestGranularity,
     send: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<(), StorageError> {
     engine.flush()?;
-    let (_, tables) = tables(engine, asked)?;
-    let mut lines = Lines {
+    let (_, tables) = selected_tables(engine, request)?;
+    let mut lines = LineBuffer {
         send,
         text: Vec::new(),
-        goes_on: true,
+        is_connected: true,
     };
     for (name, exported) in &tables {
         let mut total = ValueDigest::default();
-        let (mut series, mut fields) = (TagSet::default(), Fields::new());
-        engine.visit_points(exported, asked.time, &mut |table| {
-            visit_digests(&table, &mut |at, field, digest| {
+        let (mut series, mut fields) = (TagSet::default(), FieldDigests::new());
+        engine.visit_points(exported, request.time, &mut |table| {
+            visit_digests(&table, &mut |series_index, field, digest| {
                 total.add(digest);
-                if each == Each::Field {
-                    if table.series[at] != series {
+                if granularity == DigestGranularity::Field {
+                    if table.series[series_index] != series {
                         lines.push_series(name, &series, &std::mem::take(&mut fields));
-                        series.clone_from(&table.series[at]);
+                        series.clone_from(&table.series[series_index]);
                     }
                     let key = (field.name.clone(), field.field_type());
                     fields.entry(key).or_default().add(digest);
                 }
             });
-            lines.goes_on
+            lines.is_connected
         })?;
-        match each {
-            Each::Field => lines.push_series(name, &series, &fields),
-            Each::Measurement if total.values > 0 => lines.push(name, &json!({}), total),
-            Each::Measurement => {}
+        match granularity {
+            DigestGranularity::Field => lines.push_series(name, &series, &fields),
+            DigestGranularity::Measurement if total.values > 0 => {
+                lines.push(name, &json!({}), total)
+            }
+            DigestGranularity::Measurement => {}
         }
-        if !lines.goes_on {
+        if !lines.is_connected {
             return Ok(());
         }
     }
@@ -69,14 +71,14 @@ pub fn write_digests(
 }
 
 /// Buffers output lines and sends them in chunks.
-struct Lines<'a> {
+struct LineBuffer<'a> {
     send: &'a mut dyn FnMut(Bytes) -> bool,
     text: Vec<u8>,
-    goes_on: bool,
+    is_connected: bool,
 }
 
-impl Lines<'_> {
-    fn push_series(&mut self, name: &TableName, series: &TagSet, fields: &Fields) {
+impl LineBuffer<'_> {
+    fn push_series(&mut self, name: &TableName, series: &TagSet, fields: &FieldDigests) {
         for ((field, field_type), digest) in fields {
             let tags: BTreeMap<&str, &str> = series.0.iter().map(|(k, v)| (&**k, &**v)).collect();
             let part = json!({"tags": tags, "field": field, "type": field_type.to_string()});
@@ -95,7 +97,7 @@ impl Lines<'_> {
         self.text.extend_from_slice(line.to_string().as_bytes());
         self.text.push(b'\n');
         if self.text.len() >= CHUNK_BYTES {
-            self.goes_on = (self.send)(std::mem::take(&mut self.text).into());
+            self.is_connected = (self.send)(std::mem::take(&mut self.text).into());
         }
     }
 }

@@ -18,21 +18,21 @@ pub use columns::{
     COLUMNS_METADATA_KEY, ColumnSource, ColumnType, ExportColumn, FileContext, PARTITION_KEYS,
     TakenNames, arrow_schema,
 };
-pub use days::{MeasurementColumns, PolicyLifetime, days, expired_before};
-pub use digest::{Each, write_digests};
+pub use days::{MeasurementColumns, PolicyLifetime, expired_before, list_days};
+pub use digest::{DigestGranularity, write_digests};
 pub use parquet::{NO_POINTS, TimeUnit, write_parquet, writer_properties};
 
 /// The prefix of the last line of an incomplete export.
-pub const BROKEN_OFF: &str = "# BROKEN OFF";
+pub const INCOMPLETE_MARKER: &str = "# BROKEN OFF";
 /// The prefix of the last line of an export that left out some points.
-pub const LEFT_OUT: &str = "# LEFT OUT";
+pub const SKIPPED_MARKER: &str = "# LEFT OUT";
 
 /// The number of bytes that are buffered before they are sent.
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// The selection to export.
 #[derive(Debug, Clone)]
-pub struct Asked {
+pub struct ExportRequest {
     pub database: String,
     pub policy: Option<String>,
     pub measurement: Option<String>,
@@ -42,31 +42,36 @@ pub struct Asked {
     pub lines_only: bool,
 }
 
-impl Asked {
-    fn wants(&self, name: &TableName) -> bool {
-        let is_or_any =
-            |wanted: &Option<String>, name: &str| wanted.as_deref().is_none_or(|own| own == name);
-        is_or_any(&self.policy, &name.policy) && is_or_any(&self.measurement, &name.measurement)
+impl ExportRequest {
+    fn includes(&self, name: &TableName) -> bool {
+        let matches_filter = |filter: &Option<String>, name: &str| {
+            filter.as_deref().is_none_or(|selected| selected == name)
+        };
+        matches_filter(&self.policy, &name.policy)
+            && matches_filter(&self.measurement, &name.measurement)
     }
 }
 
 /// A table, and its name at the start of an export. A rename during the export does not affect it.
-type Exported = (Arc<TableName>, Arc<storage::Table>);
+type ExportedTable = (Arc<TableName>, Arc<storage::Table>);
 
 /// The database, and its selected measurements by policy and name.
-fn tables(engine: &Engine, asked: &Asked) -> Result<(Database, Vec<Exported>), StorageError> {
+fn selected_tables(
+    engine: &Engine,
+    request: &ExportRequest,
+) -> Result<(Database, Vec<ExportedTable>), StorageError> {
     let (database, mut tables) = engine.with_schema(|schema| {
-        let database = schema.database(&asked.database)?.clone();
-        let tables = schema.tables(Some(&asked.database)).into_iter();
-        let tables: Vec<Exported> = tables.map(|table| (table.name(), table)).collect();
+        let database = schema.database(&request.database)?.clone();
+        let tables = schema.tables(Some(&request.database)).into_iter();
+        let tables: Vec<ExportedTable> = tables.map(|table| (table.name(), table)).collect();
         Ok::<_, StorageError>((database, tables))
     })?;
-    tables.retain(|(name, _)| asked.wants(name));
+    tables.retain(|(name, _)| request.includes(name));
     // An empty response would make a scheduled export delete its copy.
-    if let Some(name) = asked.measurement.as_ref().filter(|_| tables.is_empty())
+    if let Some(name) = request.measurement.as_ref().filter(|_| tables.is_empty())
         && database.measurement_names.is_old(name)
     {
-        return Err(StorageError::RenamedMeanwhile(name.clone()));
+        return Err(StorageError::ConcurrentRename(name.clone()));
     }
     tables.sort_by(|(a, _), (b, _)| a.cmp(b));
     Ok((database, tables))
@@ -75,13 +80,13 @@ fn tables(engine: &Engine, asked: &Asked) -> Result<(Database, Vec<Exported>), S
 /// Returns true if the selected measurement is probably misspelt: the database has measurements, but neither has nor
 /// has renamed this one. A database without points says nothing about the names that it will have.
 #[must_use]
-pub fn is_measurement_unknown(engine: &Engine, asked: &Asked) -> bool {
-    let Some(name) = &asked.measurement else {
+pub fn is_measurement_unknown(engine: &Engine, request: &ExportRequest) -> bool {
+    let Some(name) = &request.measurement else {
         return false;
     };
     engine.with_schema(|schema| {
-        let tables = schema.tables(Some(&asked.database));
-        let database = schema.database(&asked.database);
+        let tables = schema.tables(Some(&request.database));
+        let database = schema.database(&request.database);
         !tables.is_empty()
             && tables.iter().all(|table| table.name().measurement != *name)
             && database.is_ok_and(|database| !database.measurement_names.is_old(name))
@@ -95,22 +100,22 @@ pub fn is_measurement_unknown(engine: &Engine, asked: &Asked) -> bool {
 /// When a file is corrupt.
 pub fn write_lines(
     engine: &Engine,
-    asked: &Asked,
+    request: &ExportRequest,
     send: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<u64, StorageError> {
     engine.flush()?;
-    let (database, tables) = tables(engine, asked)?;
-    if !asked.lines_only && !send(head(&database).into()) {
+    let (database, tables) = selected_tables(engine, request)?;
+    if !request.lines_only && !send(ddl_header(&database).into()) {
         return Ok(0);
     }
-    let (mut lines, mut goes_on, mut skipped) = (Vec::new(), true, 0_u64);
+    let (mut lines, mut is_connected, mut skipped) = (Vec::new(), true, 0_u64);
     let mut policy = None;
     for (name, exported) in &tables {
-        if policy != Some(&name.policy) && !asked.lines_only {
-            lines.extend_from_slice(context(name).as_bytes());
+        if policy != Some(&name.policy) && !request.lines_only {
+            lines.extend_from_slice(context_header(name).as_bytes());
             policy = Some(&name.policy);
         }
-        engine.visit_points(exported, asked.time, &mut |table: Table| {
+        engine.visit_points(exported, request.time, &mut |table: Table| {
             for row in 0..table.rows() {
                 match table.write_row(row, &mut lines) {
                     Ok(()) => lines.push(b'\n'),
@@ -119,11 +124,11 @@ pub fn write_lines(
                 }
             }
             if lines.len() >= CHUNK_BYTES {
-                goes_on = send(std::mem::take(&mut lines).into());
+                is_connected = send(std::mem::take(&mut lines).into());
             }
-            goes_on
+            is_connected
         })?;
-        if !goes_on {
+        if !is_connected {
             return Ok(skipped);
         }
     }
@@ -133,7 +138,7 @@ pub fn write_lines(
             "skipped points whose names cannot be written as line protocol"
         );
         lines.extend_from_slice(
-            format!("{LEFT_OUT} {skipped} points: no form in line protocol\n").as_bytes(),
+            format!("{SKIPPED_MARKER} {skipped} points: no form in line protocol\n").as_bytes(),
         );
     }
     send(lines.into());
@@ -141,14 +146,14 @@ pub fn write_lines(
 }
 
 /// The statements that create the database, in the layout of InfluxDB's exports.
-fn head(database: &Database) -> String {
+fn ddl_header(database: &Database) -> String {
     let mut text = String::from("# INFLUXDB EXPORT\n# DDL\n");
     let name = quote_ident(&database.name);
     let default = database
         .policies
         .iter()
-        .find(|own| own.name == database.default_policy);
-    let described = |policy: &Policy| {
+        .find(|policy| policy.name == database.default_policy);
+    let describe = |policy: &Policy| {
         let duration = match policy.duration_ns {
             0 => "INF".to_string(),
             duration => influxql::format_duration(duration),
@@ -170,17 +175,21 @@ fn head(database: &Database) -> String {
         Some(policy) => writeln!(
             text,
             "CREATE DATABASE {name} WITH {} NAME {}",
-            described(policy),
+            describe(policy),
             quote_ident(&policy.name)
         ),
         None => writeln!(text, "CREATE DATABASE {name}"),
     };
-    for policy in database.policies.iter().filter(|own| Some(*own) != default) {
+    for policy in database
+        .policies
+        .iter()
+        .filter(|policy| Some(*policy) != default)
+    {
         let _written = writeln!(
             text,
             "CREATE RETENTION POLICY {} ON {name} {}",
             quote_ident(&policy.name),
-            described(policy)
+            describe(policy)
         );
     }
     for query in &database.continuous_queries {
@@ -190,7 +199,7 @@ fn head(database: &Database) -> String {
     text
 }
 
-fn context(name: &TableName) -> String {
+fn context_header(name: &TableName) -> String {
     format!(
         "# CONTEXT-DATABASE:{}\n# CONTEXT-RETENTION-POLICY:{}\n",
         name.database, name.policy

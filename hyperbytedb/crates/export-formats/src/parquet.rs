@@ -14,19 +14,19 @@ use parquet::arrow::ArrowWriter;
 use parquet::basic::{Compression, ZstdLevel};
 use parquet::file::properties::WriterProperties;
 use points::{FieldColumn, FieldType, Strings, Table, Values};
-use storage::{Engine, StorageError, TableName, convert, data_type_of, or_else};
+use storage::{Engine, StorageError, TableName, arrow_type, coalesce, convert};
 
 use super::columns::{ExportColumn, FileContext, arrow_schema, name_columns};
 
 pub use arrow_schema::TimeUnit;
 
 /// The number of rows that are buffered before they are sent.
-const GROUP_ROWS: usize = 1 << 18;
+const ROWS_PER_GROUP: usize = 1 << 18;
 /// Sent if there are no points, since an empty response would indicate a failure.
 pub const NO_POINTS: &[u8] = b"no points";
 
 /// The columns of a file: those of the measurement at the time of the export.
-struct Columns {
+struct FileColumns {
     schema: SchemaRef,
     tags: Vec<String>,
     fields: Vec<(String, FieldType)>,
@@ -52,7 +52,7 @@ pub fn write_parquet(
         send(Bytes::from_static(NO_POINTS));
         return Ok(());
     };
-    let columns = Columns::new(table.tag_keys(), table.fields(), unit, context);
+    let columns = FileColumns::new(table.tag_keys(), table.fields(), unit, context);
     let mut writer: Option<ArrowWriter<Vec<u8>>> = None;
     let mut outcome = Ok(());
     engine.visit_points(&table, time, &mut |points| {
@@ -60,14 +60,14 @@ pub fn write_parquet(
         let Some(writer) = writer.as_mut().filter(|_| outcome.is_ok()) else {
             return false;
         };
-        let written = std::mem::take(writer.inner_mut());
-        written.is_empty() || send(written.into())
+        let bytes = std::mem::take(writer.inner_mut());
+        bytes.is_empty() || send(bytes.into())
     })?;
-    let ended =
+    let result =
         outcome.and_then(|()| writer.map_or(Ok(NO_POINTS.to_vec()), ArrowWriter::into_inner));
-    match ended {
-        Ok(end) => {
-            send(end.into());
+    match result {
+        Ok(tail) => {
+            send(tail.into());
             Ok(())
         }
         Err(error) => Err(StorageError::Stopped(format!(
@@ -81,12 +81,12 @@ pub fn write_parquet(
 pub fn writer_properties() -> WriterProperties {
     WriterProperties::builder()
         .set_compression(Compression::ZSTD(ZstdLevel::default()))
-        .set_max_row_group_row_count(Some(GROUP_ROWS))
+        .set_max_row_group_row_count(Some(ROWS_PER_GROUP))
         .build()
 }
 
 fn write_points(
-    columns: &Columns,
+    columns: &FileColumns,
     writer: &mut Option<ArrowWriter<Vec<u8>>>,
     points: &Table,
 ) -> parquet::errors::Result<()> {
@@ -94,14 +94,15 @@ fn write_points(
         Some(writer) => writer,
         None => {
             let properties = writer_properties();
-            let new = ArrowWriter::try_new(Vec::new(), columns.schema.clone(), Some(properties))?;
-            writer.insert(new)
+            let new_writer =
+                ArrowWriter::try_new(Vec::new(), columns.schema.clone(), Some(properties))?;
+            writer.insert(new_writer)
         }
     };
     writer.write(&columns.batch(points)?)
 }
 
-impl Columns {
+impl FileColumns {
     fn new(
         tags: Vec<String>,
         fields: Vec<(String, FieldType)>,
@@ -130,21 +131,21 @@ impl Columns {
             }
         };
         let mut arrays = vec![time];
-        let series = UInt32Array::from(points.series_of_row.clone());
+        let series = UInt32Array::from(points.series_indexes.clone());
         for tag in &self.tags {
-            let values: StringArray = points.series.iter().map(|own| own.get(tag)).collect();
+            let values: StringArray = points.series.iter().map(|tags| tags.get(tag)).collect();
             arrays.push(take(&values, &series, None)?);
         }
         for (name, kind) in &self.fields {
-            let own = points.fields.iter().filter(|own| own.name == *name);
-            arrays.push(values_of(own, *kind, points.rows())?);
+            let columns = points.fields.iter().filter(|column| column.name == *name);
+            arrays.push(merge_field_columns(columns, *kind, points.rows())?);
         }
         RecordBatch::try_new(self.schema.clone(), arrays)
     }
 }
 
 /// Merges the columns of a field into values of a single type.
-fn values_of<'a>(
+fn merge_field_columns<'a>(
     columns: impl Iterator<Item = &'a FieldColumn>,
     kind: FieldType,
     rows: usize,
@@ -157,20 +158,20 @@ fn values_of<'a>(
     };
     let mut values: Option<ArrayRef> = None;
     for column in columns {
-        let own = column.field_type();
-        if own != kind && !(is_number(own) && is_number(kind)) {
+        let column_type = column.field_type();
+        if column_type != kind && !(is_number(column_type) && is_number(kind)) {
             continue;
         }
-        let next = convert(&array_of(column), &data_type_of(kind))?;
+        let next = convert(&to_array(column), &arrow_type(kind))?;
         values = Some(match values {
             None => next,
-            Some(held) => or_else(&held, &next)?,
+            Some(merged) => coalesce(&merged, &next)?,
         });
     }
-    Ok(values.unwrap_or_else(|| new_null_array(&data_type_of(kind), rows)))
+    Ok(values.unwrap_or_else(|| new_null_array(&arrow_type(kind), rows)))
 }
 
-fn array_of(column: &FieldColumn) -> ArrayRef {
+fn to_array(column: &FieldColumn) -> ArrayRef {
     let nulls = column.present.clone().map(NullBuffer::from);
     match &column.values {
         Values::Float(values) => Arc::new(Float64Array::new(values.clone().into(), nulls)),
@@ -204,12 +205,12 @@ mod tests {
     }
 
     #[test]
-    fn numbers_of_two_types_are_one_column_and_a_tag_steps_aside() {
+    fn merges_numeric_types_and_prefixes_clashing_tag() {
         let tag = |value: &str| TagSet(vec![("v".into(), value.into())]);
         let points = Table {
             measurement: "m".into(),
             series: vec![tag("a"), TagSet::default()],
-            series_of_row: vec![0, 1, 0],
+            series_indexes: vec![0, 1, 0],
             times: vec![1_000, -1, 2_999],
             fields: vec![
                 column("v", Values::Integer(vec![1, 0, 0]), &[true, false, false]),
@@ -226,7 +227,7 @@ mod tests {
             ],
         };
         let fields = vec![("v".to_string(), FieldType::Float)];
-        let columns = Columns::new(
+        let columns = FileColumns::new(
             vec!["v".into()],
             fields,
             TimeUnit::Microsecond,
@@ -237,7 +238,7 @@ mod tests {
             .schema
             .fields()
             .iter()
-            .map(|own| own.name())
+            .map(|field| field.name())
             .collect();
         assert_eq!(names, ["time", "tag_v", "v"]);
         let times = batch.column(0).as_primitive::<TimestampMicrosecondType>();

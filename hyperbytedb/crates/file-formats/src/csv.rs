@@ -3,9 +3,9 @@
 //! A value alone often does not show how to read it: `01/02/2026`, `1.234`, or `02:30` on the night when clocks are set
 //! back. So the whole file is read before anything is written:
 //!
-//! 1. The survey ([`Plan::new`]) determines the time format, the decimal separator and the type of each field. If the
+//! 1. The survey ([`CsvPlan::new`]) determines the time format, the decimal separator and the type of each field. If the
 //!    file leaves one of them open, it fails with an error that names the column and the option that resolves it.
-//! 2. The conversion ([`Plan::points`]) turns each row into a line of line protocol, and counts the [`Overwrites`].
+//! 2. The conversion ([`CsvPlan::points`]) turns each row into a line of line protocol, and counts the [`Overwrites`].
 //!
 //! Memory does not grow with the number of rows.
 
@@ -20,8 +20,8 @@ mod overwrites;
 mod plan;
 mod points;
 mod record;
-mod row;
-mod rows;
+mod row_buffer;
+mod row_reader;
 mod series;
 mod survey;
 mod table;
@@ -36,17 +36,17 @@ use std::io::BufRead;
 use ::points::FieldType;
 
 pub(crate) use dialect::Dialect;
-pub use error::{Cell, CsvError, RowError};
+pub use error::{CsvError, ExampleCell, RowError};
 pub use number::DecimalMark;
 pub use overwrites::{Conflicts, Overwrites};
-pub use plan::Plan;
-pub use points::{ConvertedRow, CsvCounts, Points, RowCounts};
+pub use plan::CsvPlan;
+pub use points::{ConvertedRow, CsvCounts, PointReader, RowCounts};
 pub use series::format_series;
 pub use time::Occurrence;
 
 /// A UTF-8 text. It is not a type parameter, because the loops over its cells would then be compiled with the calling
 /// crate, which is optimized less.
-pub type Source<'a> = Box<dyn BufRead + 'a>;
+pub type CsvSource<'a> = Box<dyn BufRead + 'a>;
 
 /// The options of an import. What they leave open is derived from the file if that is unambiguous.
 #[derive(Debug, Clone, Default)]

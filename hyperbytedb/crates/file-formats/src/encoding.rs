@@ -4,7 +4,7 @@ use std::io::{self, Read};
 
 use encoding_rs::{CoderResult, Decoder, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
-const RAW_BYTES: usize = 64 << 10;
+const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// Finds an encoding by a common name: `cp1252`, `latin1`, `utf-16le`, `shift_jis`.
 #[must_use]
@@ -16,39 +16,39 @@ pub fn find_encoding(name: &str) -> Option<&'static Encoding> {
 ///
 /// A byte order mark determines the encoding, even if the caller specifies another. Text without a mark in which every
 /// other byte is zero is UTF-16. Any other text has the specified encoding, or is passed through unchanged.
-pub struct Utf8<R> {
+pub struct Utf8Reader<R> {
     source: R,
     /// `None` passes the bytes through.
     decoder: Option<Decoder>,
     raw: Vec<u8>,
     text: Vec<u8>,
     /// The position in `text` up to which it was returned.
-    at: usize,
-    ended: bool,
+    position: usize,
+    is_eof: bool,
 }
 
-impl<R: Read> Utf8<R> {
+impl<R: Read> Utf8Reader<R> {
     /// Reads the first bytes to determine the encoding.
     ///
     /// # Errors
     /// When they cannot be read.
-    pub fn new(mut source: R, told: Option<&'static Encoding>) -> io::Result<Self> {
+    pub fn new(mut source: R, explicit_encoding: Option<&'static Encoding>) -> io::Result<Self> {
         let mut head = Vec::new();
         source.by_ref().take(4).read_to_end(&mut head)?;
-        let (encoding, mark) = match (Encoding::for_bom(&head), head.as_slice()) {
+        let (encoding, bom_length) = match (Encoding::for_bom(&head), head.as_slice()) {
             (Some((encoding, length)), _) => (encoding, length),
             (None, [a, 0, b, 0]) if *a > 0 && *b > 0 => (UTF_16LE, 0),
             (None, [0, a, 0, b]) if *a > 0 && *b > 0 => (UTF_16BE, 0),
-            (None, _) => (told.unwrap_or(UTF_8), 0),
+            (None, _) => (explicit_encoding.unwrap_or(UTF_8), 0),
         };
-        head.drain(..mark);
+        head.drain(..bom_length);
         let mut reader = Self {
             source,
             decoder: (encoding != UTF_8).then(|| encoding.new_decoder_without_bom_handling()),
-            raw: vec![0; RAW_BYTES],
+            raw: vec![0; READ_BUFFER_BYTES],
             text: Vec::new(),
-            at: 0,
-            ended: false,
+            position: 0,
+            is_eof: false,
         };
         match reader.decoder {
             Some(_) => reader.decode(&head)?,
@@ -61,20 +61,20 @@ impl<R: Read> Utf8<R> {
         let Some(decoder) = &mut self.decoder else {
             return Ok(());
         };
-        let needed = decoder.max_utf8_buffer_length(raw.len());
+        let capacity = decoder.max_utf8_buffer_length(raw.len());
         self.text
-            .resize(needed.ok_or_else(|| io::Error::other("too long"))?, 0);
+            .resize(capacity.ok_or_else(|| io::Error::other("too long"))?, 0);
         let name = decoder.encoding().name();
-        let (result, _, written, is_wrong) =
-            decoder.decode_to_utf8(raw, &mut self.text, self.ended);
+        let (result, _, written, had_errors) =
+            decoder.decode_to_utf8(raw, &mut self.text, self.is_eof);
         debug_assert_eq!(
             result,
             CoderResult::InputEmpty,
             "the buffer fits all output"
         );
         self.text.truncate(written);
-        self.at = 0;
-        match is_wrong {
+        self.position = 0;
+        match had_errors {
             true => Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!("the file is not valid {name}; specify its encoding with --encoding"),
@@ -84,25 +84,25 @@ impl<R: Read> Utf8<R> {
     }
 }
 
-impl<R: Read> Read for Utf8<R> {
+impl<R: Read> Read for Utf8Reader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.at == self.text.len() {
+        while self.position == self.text.len() {
             if self.decoder.is_none() {
                 return self.source.read(buffer);
             }
-            if self.ended {
+            if self.is_eof {
                 return Ok(0);
             }
             let mut raw = std::mem::take(&mut self.raw);
-            let read = self.source.read(&mut raw);
-            self.ended = matches!(read, Ok(0));
-            let decoded = read.and_then(|read| self.decode(&raw[..read]));
+            let read_result = self.source.read(&mut raw);
+            self.is_eof = matches!(read_result, Ok(0));
+            let decoded = read_result.and_then(|byte_count| self.decode(&raw[..byte_count]));
             self.raw = raw;
             decoded?;
         }
-        let length = buffer.len().min(self.text.len() - self.at);
-        buffer[..length].copy_from_slice(&self.text[self.at..self.at + length]);
-        self.at += length;
+        let length = buffer.len().min(self.text.len() - self.position);
+        buffer[..length].copy_from_slice(&self.text[self.position..self.position + length]);
+        self.position += length;
         Ok(length)
     }
 }
@@ -112,10 +112,10 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn read(bytes: &[u8], told: Option<&str>) -> io::Result<String> {
-        let told = told.map(|name| find_encoding(name).unwrap());
+    fn read(bytes: &[u8], encoding: Option<&str>) -> io::Result<String> {
+        let encoding = encoding.map(|name| find_encoding(name).unwrap());
         let mut text = String::new();
-        Utf8::new(bytes, told)?.read_to_string(&mut text)?;
+        Utf8Reader::new(bytes, encoding)?.read_to_string(&mut text)?;
         Ok(text)
     }
 
@@ -124,34 +124,34 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_says_how_a_text_is_encoded() {
+    fn bom_determines_encoding() {
         let text = "wärme,ort=Köln v=1 1\r\n";
-        let marked = format!("\u{feff}{text}");
+        let with_bom = format!("\u{feff}{text}");
         for bytes in [
             text.as_bytes().to_vec(),
-            marked.clone().into_bytes(),
-            utf_16(&marked, u16::to_le_bytes),
-            utf_16(&marked, u16::to_be_bytes),
+            with_bom.clone().into_bytes(),
+            utf_16(&with_bom, u16::to_le_bytes),
+            utf_16(&with_bom, u16::to_be_bytes),
         ] {
             assert_eq!(read(&bytes, None).unwrap(), text);
             assert_eq!(read(&bytes[..0], None).unwrap(), "");
         }
-        assert_eq!(read(marked.as_bytes(), Some("cp1252")).unwrap(), text);
+        assert_eq!(read(with_bom.as_bytes(), Some("cp1252")).unwrap(), text);
         assert_eq!(read(b"K\xf6ln", Some("cp1252")).unwrap(), "Köln");
         assert_eq!(
             read(&utf_16("m v=1", u16::to_le_bytes), None).unwrap(),
             "m v=1"
         );
         assert!(find_encoding("no such code").is_none());
-        let cut = utf_16(&marked, u16::to_le_bytes);
-        assert!(read(&cut[..cut.len() - 1], None).is_err());
+        let utf16_bytes = utf_16(&with_bom, u16::to_le_bytes);
+        assert!(read(&utf16_bytes[..utf16_bytes.len() - 1], None).is_err());
     }
 
     proptest! {
         #[test]
-        fn no_text_is_changed_on_its_way(text in "\\PC{0,200}") {
-            let marked = format!("\u{feff}{text}");
-            prop_assert_eq!(read(&utf_16(&marked, u16::to_be_bytes), None).unwrap(), text);
+        fn utf16_text_round_trips(text in "\\PC{0,200}") {
+            let with_bom = format!("\u{feff}{text}");
+            prop_assert_eq!(read(&utf_16(&with_bom, u16::to_be_bytes), None).unwrap(), text);
         }
     }
 }

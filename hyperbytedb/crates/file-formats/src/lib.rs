@@ -8,7 +8,7 @@ pub mod encoding;
 pub mod recognize;
 pub mod text;
 
-pub use csv::{CsvError, CsvOptions, Plan, Points, RowError};
-pub use encoding::{Utf8, find_encoding};
-pub use recognize::{Format, Other, recognize};
-pub use text::Text;
+pub use csv::{CsvError, CsvOptions, CsvPlan, PointReader, RowError};
+pub use encoding::{Utf8Reader, find_encoding};
+pub use recognize::{FileFormat, UnsupportedFormat, recognize};
+pub use text::TextReader;

@@ -5,80 +5,80 @@ use points::{DecodeOptions, decode};
 use crate::csv::Dialect;
 
 /// The number of lines to inspect.
-const LINES: usize = 20;
+const MAX_INSPECTED_LINES: usize = 20;
 
 /// The format of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
+pub enum FileFormat {
     /// Line protocol, with or without the header of an export. Unknown formats count as line protocol, so that their
     /// lines are rejected one by one.
     LineProtocol,
     Csv,
-    Other(Other),
+    Unsupported(UnsupportedFormat),
 }
 
 /// A file format that cannot be imported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Other {
+pub struct UnsupportedFormat {
     /// The name of the format, with an article.
     pub name: &'static str,
     /// Advice on how to import the data.
     pub advice: &'static str,
 }
 
-const UNPACK: &str = "unpack it and import its contents";
-const AS_CSV: &str = "save the sheet as CSV, and import that";
-const TO_CSV: &str = "convert it to CSV or line protocol first";
+const UNPACK_ADVICE: &str = "unpack it and import its contents";
+const SAVE_AS_CSV_ADVICE: &str = "save the sheet as CSV, and import that";
+const CONVERT_ADVICE: &str = "convert it to CSV or line protocol first";
 
 /// The magic numbers of binary formats.
-const BEGINNINGS: &[(&[u8], &str, &str)] = &[
+const MAGIC_NUMBERS: &[(&[u8], &str, &str)] = &[
     (
         b"PAR1",
         "a Parquet file",
         "convert it to CSV with DuckDB: COPY 'x.parquet' TO 'x.csv'",
     ),
-    (b"\xd0\xcf\x11\xe0", "an old Excel file", AS_CSV),
+    (b"\xd0\xcf\x11\xe0", "an old Excel file", SAVE_AS_CSV_ADVICE),
     (
         b"\x16\xd1\x16\xd1",
         "an InfluxDB data file",
         "export the database as line protocol with `influx_inspect export`",
     ),
-    (b"\x28\xb5\x2f\xfd", "compressed with zstd", UNPACK),
-    (b"\xfd7zXZ\0", "compressed with xz", UNPACK),
-    (b"BZh", "compressed with bzip2", UNPACK),
-    (b"\x04\x22\x4d\x18", "compressed with lz4", UNPACK),
-    (b"7z\xbc\xaf", "a 7-Zip archive", UNPACK),
-    (b"Rar!", "a RAR archive", UNPACK),
-    (b"SQLite format 3\0", "an SQLite database", TO_CSV),
-    (b"%PDF", "a PDF file", TO_CSV),
-    (b"ARROW1", "an Arrow file", TO_CSV),
-    (b"Obj\x01", "an Avro file", TO_CSV),
-    (b"ORC", "an ORC file", TO_CSV),
+    (b"\x28\xb5\x2f\xfd", "compressed with zstd", UNPACK_ADVICE),
+    (b"\xfd7zXZ\0", "compressed with xz", UNPACK_ADVICE),
+    (b"BZh", "compressed with bzip2", UNPACK_ADVICE),
+    (b"\x04\x22\x4d\x18", "compressed with lz4", UNPACK_ADVICE),
+    (b"7z\xbc\xaf", "a 7-Zip archive", UNPACK_ADVICE),
+    (b"Rar!", "a RAR archive", UNPACK_ADVICE),
+    (b"SQLite format 3\0", "an SQLite database", CONVERT_ADVICE),
+    (b"%PDF", "a PDF file", CONVERT_ADVICE),
+    (b"ARROW1", "an Arrow file", CONVERT_ADVICE),
+    (b"Obj\x01", "an Avro file", CONVERT_ADVICE),
+    (b"ORC", "an ORC file", CONVERT_ADVICE),
 ];
 
 /// Recognizes a format from the first few KiB of a file. If the file is text, they must be UTF-8.
 #[must_use]
-pub fn recognize(head: &[u8]) -> Format {
-    if let Some(other) = binary(head) {
-        return Format::Other(other);
+pub fn recognize(head: &[u8]) -> FileFormat {
+    if let Some(format) = detect_binary_format(head) {
+        return FileFormat::Unsupported(format);
     }
     let text = String::from_utf8_lossy(head);
     let text = text.trim_start();
     if Dialect::detect(text) != Dialect::Plain {
-        return Format::Csv;
+        return FileFormat::Csv;
     }
-    if let Some(other) = markup(text) {
-        return Format::Other(other);
+    if let Some(format) = detect_markup_format(text) {
+        return FileFormat::Unsupported(format);
     }
     // In an export, points follow comments and statements, which do not identify the format.
     if text.starts_with('#') || has_points(head) {
-        return Format::LineProtocol;
+        return FileFormat::LineProtocol;
     }
-    let has = |signs: &[char]| first_lines(text).any(|line| line.contains(signs));
-    if has(&[',', ';', '\t', '|']) && !has(&['=']) {
-        Format::Csv
+    let has_any = |characters: &[char]| first_lines(text).any(|line| line.contains(characters));
+    if has_any(&[',', ';', '\t', '|']) && !has_any(&['=']) {
+        FileFormat::Csv
     } else {
-        Format::LineProtocol
+        FileFormat::LineProtocol
     }
 }
 
@@ -91,54 +91,54 @@ pub(crate) fn has_points(head: &[u8]) -> bool {
 fn first_lines(text: &str) -> impl Iterator<Item = &str> {
     text.lines()
         .filter(|line| !line.trim().is_empty() && !line.starts_with('#'))
-        .take(LINES)
+        .take(MAX_INSPECTED_LINES)
 }
 
-fn binary(head: &[u8]) -> Option<Other> {
+fn detect_binary_format(head: &[u8]) -> Option<UnsupportedFormat> {
     if head.starts_with(b"PK\x03\x04") {
         let names = String::from_utf8_lossy(head);
         let is_sheet = ["xl/", "[Content_Types]", "opendocument.spreadsheet"]
             .iter()
             .any(|name| names.contains(name));
         return Some(match is_sheet {
-            true => Other {
+            true => UnsupportedFormat {
                 name: "a spreadsheet",
-                advice: AS_CSV,
+                advice: SAVE_AS_CSV_ADVICE,
             },
-            false => Other {
+            false => UnsupportedFormat {
                 name: "a ZIP archive",
-                advice: UNPACK,
+                advice: UNPACK_ADVICE,
             },
         });
     }
     if head.get(257..262) == Some(b"ustar") {
-        return Some(Other {
+        return Some(UnsupportedFormat {
             name: "a tar archive",
-            advice: UNPACK,
+            advice: UNPACK_ADVICE,
         });
     }
-    let known = BEGINNINGS
+    let entry = MAGIC_NUMBERS
         .iter()
-        .find(|(begin, ..)| head.starts_with(begin));
-    if let Some((_, name, advice)) = known {
-        return Some(Other { name, advice });
+        .find(|(magic, ..)| head.starts_with(magic));
+    if let Some((_, name, advice)) = entry {
+        return Some(UnsupportedFormat { name, advice });
     }
-    head.contains(&0).then_some(Other {
+    head.contains(&0).then_some(UnsupportedFormat {
         name: "not a text file",
-        advice: TO_CSV,
+        advice: CONVERT_ADVICE,
     })
 }
 
 /// Recognizes markup and similar formats, with which no measurement begins.
-fn markup(text: &str) -> Option<Other> {
-    let begin = text
+fn detect_markup_format(text: &str) -> Option<UnsupportedFormat> {
+    let prefix = text
         .get(..text.floor_char_boundary(200))
         .unwrap_or_default();
-    let begin = begin.to_ascii_lowercase();
-    let is_json = begin
+    let prefix = prefix.to_ascii_lowercase();
+    let is_json = prefix
         .strip_prefix(['{', '['])
         .is_some_and(|rest| rest.trim_start().starts_with(['"', '{', '[']));
-    let name = match begin.as_str() {
+    let name = match prefix.as_str() {
         _ if is_json => "JSON",
         text if text.starts_with("<!doctype html") || text.starts_with("<html") => {
             "a web page (HTML)"
@@ -146,9 +146,9 @@ fn markup(text: &str) -> Option<Other> {
         text if text.starts_with("<?xml") => "XML",
         _ => return None,
     };
-    Some(Other {
+    Some(UnsupportedFormat {
         name,
-        advice: TO_CSV,
+        advice: CONVERT_ADVICE,
     })
 }
 
@@ -157,13 +157,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_known_by_how_they_begin() {
+    fn format_is_recognized_from_first_bytes() {
         let name = |head: &[u8]| match recognize(head) {
-            Format::Other(other) => other.name,
-            Format::Csv => "csv",
-            Format::LineProtocol => "lines",
+            FileFormat::Unsupported(format) => format.name,
+            FileFormat::Csv => "csv",
+            FileFormat::LineProtocol => "lines",
         };
-        for (head, wanted) in [
+        for (head, expected) in [
             (&b"cpu,host=a v=1 1\n"[..], "lines"),
             (b"", "lines"),
             (b"# DDL\nCREATE DATABASE d\n", "lines"),
@@ -183,7 +183,7 @@ mod tests {
             (b"PK\x03\x04....a.txt", "a ZIP archive"),
             (b"ab\0\0\x01\x02", "not a text file"),
         ] {
-            assert_eq!(name(head), wanted, "{}", String::from_utf8_lossy(head));
+            assert_eq!(name(head), expected, "{}", String::from_utf8_lossy(head));
         }
     }
 }

@@ -5,45 +5,45 @@ use std::io::{self, Cursor, Read};
 use encoding_rs::Encoding;
 
 use crate::recognize::has_points;
-use crate::{Format, Utf8, recognize};
+use crate::{FileFormat, Utf8Reader, recognize};
 
 /// The number of bytes to inspect.
 const HEAD_BYTES: u64 = 64 << 10;
 
 /// Reads a file as UTF-8 whose lines end with a newline, whatever program wrote it. An error within the first bytes is
 /// returned only after these bytes have been read.
-pub struct Text<R> {
+pub struct TextReader<R> {
     head: Cursor<Vec<u8>>,
-    broken: Option<io::Error>,
-    rest: Utf8<R>,
+    deferred_error: Option<io::Error>,
+    rest: Utf8Reader<R>,
     /// True if lines end with `\r` alone, as on old Macs.
-    is_old_mac: bool,
+    has_cr_line_endings: bool,
 }
 
-impl<R: Read> Text<R> {
-    /// Reads the beginning of a file. `told` is its encoding if it has no byte order mark.
+impl<R: Read> TextReader<R> {
+    /// Reads the beginning of a file. `explicit_encoding` is its encoding if it has no byte order mark.
     ///
     /// # Errors
     /// When nothing can be read.
-    pub fn new(source: R, told: Option<&'static Encoding>) -> io::Result<Self> {
-        let mut rest = Utf8::new(source, told)?;
+    pub fn new(source: R, explicit_encoding: Option<&'static Encoding>) -> io::Result<Self> {
+        let mut rest = Utf8Reader::new(source, explicit_encoding)?;
         let mut head = Vec::new();
-        let read = rest.by_ref().take(HEAD_BYTES).read_to_end(&mut head);
-        let is_old_mac = head.contains(&b'\r') && !head.contains(&b'\n');
-        if is_old_mac {
-            end_lines(&mut head);
+        let read_result = rest.by_ref().take(HEAD_BYTES).read_to_end(&mut head);
+        let has_cr_line_endings = head.contains(&b'\r') && !head.contains(&b'\n');
+        if has_cr_line_endings {
+            replace_cr_with_lf(&mut head);
         }
         Ok(Self {
             head: Cursor::new(head),
-            broken: read.err(),
+            deferred_error: read_result.err(),
             rest,
-            is_old_mac,
+            has_cr_line_endings,
         })
     }
 
     /// The format of the file.
     #[must_use]
-    pub fn format(&self) -> Format {
+    pub fn format(&self) -> FileFormat {
         recognize(self.head.get_ref())
     }
 
@@ -54,26 +54,26 @@ impl<R: Read> Text<R> {
     }
 }
 
-fn end_lines(text: &mut [u8]) {
+fn replace_cr_with_lf(text: &mut [u8]) {
     for byte in text.iter_mut().filter(|byte| **byte == b'\r') {
         *byte = b'\n';
     }
 }
 
-impl<R: Read> Read for Text<R> {
+impl<R: Read> Read for TextReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.head.read(buffer)?;
-        if read > 0 || buffer.is_empty() {
-            return Ok(read);
+        let byte_count = self.head.read(buffer)?;
+        if byte_count > 0 || buffer.is_empty() {
+            return Ok(byte_count);
         }
-        if let Some(error) = self.broken.take() {
+        if let Some(error) = self.deferred_error.take() {
             return Err(error);
         }
-        let read = self.rest.read(buffer)?;
-        if self.is_old_mac {
-            end_lines(&mut buffer[..read]);
+        let byte_count = self.rest.read(buffer)?;
+        if self.has_cr_line_endings {
+            replace_cr_with_lf(&mut buffer[..byte_count]);
         }
-        Ok(read)
+        Ok(byte_count)
     }
 }
 
@@ -82,29 +82,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_end_with_a_newline_wherever_they_were_written() {
+    fn cr_line_endings_become_newlines() {
         let line = "m v=1 1";
         let lines = |end: &str| [line, end].concat().repeat(20_000);
-        for (end, wanted) in [("\r", "\n"), ("\n", "\n"), ("\r\n", "\r\n")] {
-            let (given, mut read) = (lines(end), String::new());
-            let mut text = Text::new(given.as_bytes(), None).unwrap();
-            assert_eq!(text.format(), Format::LineProtocol);
-            text.read_to_string(&mut read).unwrap();
-            assert!(read == lines(wanted), "{end:?}");
+        for (line_ending, expected) in [("\r", "\n"), ("\n", "\n"), ("\r\n", "\r\n")] {
+            let (input, mut output) = (lines(line_ending), String::new());
+            let mut text = TextReader::new(input.as_bytes(), None).unwrap();
+            assert_eq!(text.format(), FileFormat::LineProtocol);
+            text.read_to_string(&mut output).unwrap();
+            assert!(output == lines(expected), "{line_ending:?}");
         }
     }
 
     #[test]
-    fn what_breaks_off_is_read_as_far_as_it_is_there() {
-        struct Broken;
-        impl Read for Broken {
+    fn read_error_is_returned_after_preceding_bytes() {
+        struct FailingReader;
+        impl Read for FailingReader {
             fn read(&mut self, _buffer: &mut [u8]) -> io::Result<usize> {
                 Err(io::Error::other("cut"))
             }
         }
-        let mut read = Vec::new();
-        let mut text = Text::new(b"m v=1 1\nm".chain(Broken), None).unwrap();
-        assert_eq!(text.read_to_end(&mut read).unwrap_err().to_string(), "cut");
-        assert_eq!(read, b"m v=1 1\nm");
+        let mut output = Vec::new();
+        let mut text = TextReader::new(b"m v=1 1\nm".chain(FailingReader), None).unwrap();
+        assert_eq!(
+            text.read_to_end(&mut output).unwrap_err().to_string(),
+            "cut"
+        );
+        assert_eq!(output, b"m v=1 1\nm");
     }
 }

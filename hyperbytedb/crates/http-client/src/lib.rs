@@ -21,7 +21,7 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// When the URL has no host.
-pub fn address_of(url: &Url) -> Result<(&str, u16), String> {
+pub fn host_and_port(url: &Url) -> Result<(&str, u16), String> {
     let host = url.host_str().ok_or("the URL has no host")?;
     Ok((host, url.port_or_known_default().unwrap_or(8086)))
 }
@@ -35,7 +35,7 @@ pub async fn connect(
     tls: Option<Arc<ClientConfig>>,
 ) -> Result<SendRequest<Full<Bytes>>, String> {
     let connecting = async {
-        let (host, port) = address_of(url)?;
+        let (host, port) = host_and_port(url)?;
         let host = host.trim_matches(['[', ']']);
         let stream = TcpStream::connect((host, port)).await;
         let stream = stream.map_err(|error| error.to_string())?;
@@ -43,8 +43,8 @@ pub async fn connect(
             return handshake(stream).await;
         };
         let name = ServerName::try_from(host.to_string()).map_err(|error| error.to_string())?;
-        let secured = TlsConnector::from(tls).connect(name, stream).await;
-        handshake(secured.map_err(|error| error.to_string())?).await
+        let tls_stream = TlsConnector::from(tls).connect(name, stream).await;
+        handshake(tls_stream.map_err(|error| error.to_string())?).await
     };
     tokio::time::timeout(CONNECT_TIMEOUT, connecting)
         .await

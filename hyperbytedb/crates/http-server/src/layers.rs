@@ -6,8 +6,8 @@ mod authenticate;
 mod authorize;
 mod drain;
 mod finish;
+mod guarded_body;
 mod head;
-mod held;
 mod identify;
 mod in_flight;
 mod loop_guard;
@@ -24,23 +24,26 @@ use std::sync::Arc;
 
 use hyper::HeaderMap;
 
-pub use authenticate::{Authenticate, AuthenticateLayer, Gate};
-pub use authorize::{Authorize, AuthorizeLayer, Guarded};
-pub use drain::{Busy, Drain, DrainLayer, Unread};
-pub use finish::{Finish, Finished};
-pub use head::{HeadError, LongQuery, query_of};
-pub use held::{Held, Keep};
+pub use authenticate::{AuthGate, Authenticate, AuthenticateLayer};
+pub use authorize::{Authorizable, Authorize, AuthorizeLayer};
+pub use drain::{BusyGuard, Drain, DrainLayer, DrainingBody};
+pub use finish::{FinishFuture, FinishResponse};
+pub use guarded_body::{AttachGuard, GuardedBody};
+pub use head::{HeadError, LongQuery, query_string};
 pub use identify::{Identify, IdentifyLayer, VERSION};
 pub use in_flight::{InFlight, InFlightLayer, InFlightService, RunningRequest};
 pub use loop_guard::{
-    CLUSTER_SECRET, Forged, LoopGuard, LoopGuardLayer, Peers, REPLICATED, Replicated, same_secret,
+    CLUSTER_SECRET, ForgedReplicationHeader, LoopGuard, LoopGuardLayer, PeerAuth, REPLICATED,
+    Replicated, secrets_match,
 };
 pub use metrics::{Metrics, MetricsLayer};
 pub use origin::{
     CheckOrigin, CheckOriginLayer, OriginError, OriginGuard, OriginPolicy, UnknownPage,
 };
 pub use rate_limit::{RateLimit, RateLimitLayer, RateLimited};
-pub use receive::{BodyMemory, HeldMemory, Receive, ReceiveError, ReceiveLayer, ReceiveLimits};
+pub use receive::{
+    BodyMemory, BodyReservation, Receive, ReceiveError, ReceiveLayer, ReceiveLimits,
+};
 pub use shed::{Overloaded, Shed, ShedLayer, ShedLimits};
 pub use timeout::{OutcomeUnknown, Timeout, TimeoutLayer};
 pub use trace::{Trace, TraceLayer};
@@ -56,7 +59,7 @@ pub struct PeerCertificate(pub Arc<[u8]>);
 
 /// The class of a request, which decides the limits that apply to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Class {
+pub enum RequestClass {
     /// Health checks. They are never rejected, since a monitor must get a response even from an overloaded node.
     Probe,
     /// Writes. They have limits of their own, so that queries cannot block them.
@@ -69,7 +72,7 @@ pub enum Class {
 }
 
 /// Classifies a request by its path and headers.
-pub type Classify = fn(&str, &HeaderMap) -> Class;
+pub type Classify = fn(&str, &HeaderMap) -> RequestClass;
 
 /// One value for each class that has limits.
 #[derive(Debug, Clone)]
@@ -87,12 +90,12 @@ impl<T> PerClass<T> {
         }
     }
 
-    /// The value of a class; `None` for [`Class::Probe`] and [`Class::Peer`].
-    pub fn of(&self, class: Class) -> Option<&T> {
+    /// The value of a class; `None` for [`RequestClass::Probe`] and [`RequestClass::Peer`].
+    pub fn get(&self, class: RequestClass) -> Option<&T> {
         match class {
-            Class::Probe | Class::Peer => None,
-            Class::Write => Some(&self.write),
-            Class::Other => Some(&self.other),
+            RequestClass::Probe | RequestClass::Peer => None,
+            RequestClass::Write => Some(&self.write),
+            RequestClass::Other => Some(&self.other),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The network side of the server: listeners, TLS, and the limits of connections.
 //!
 //! `accept` accepts connections and spawns a task for each. `connection` serves a connection and closes it when
-//! `activity` reports a timeout. `heads` parses request heads before the HTTP library does, `connection_limit` bounds
+//! `activity` reports a timeout. `request_head` parses request heads before the HTTP library does, `connection_limit` bounds
 //! the number of connections, and `tls` holds the current certificates. None of these modules knows the service that
 //! answers the requests.
 //!
@@ -12,14 +12,14 @@ mod accept;
 mod activity;
 mod connection;
 mod connection_limit;
-mod heads;
 mod metrics;
 mod open_files;
+mod request_head;
 mod tls;
 mod unix;
 
-pub use accept::{Draining, Listeners, Server, ServerError, Settings, listen};
-pub use activity::Limits;
+pub use accept::{DrainingServer, Listeners, Server, ServerError, ServerSettings, listen};
+pub use activity::ConnectionTimeouts;
 pub use metrics::{BACKUP_TAKEN, CERTIFICATE_EXPIRES, CONNECTIONS, CONNECTIONS_MAX};
 pub use open_files::raise_open_files;
 pub use unix::UnixSocket;

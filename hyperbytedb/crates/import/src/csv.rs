@@ -4,11 +4,11 @@ use std::io;
 
 use clap::Args;
 use file_formats::csv::{CsvCounts, DecimalMark, Occurrence};
-use file_formats::{CsvError, CsvOptions, Points};
+use file_formats::{CsvError, CsvOptions, PointReader};
 use points::FieldType;
 
-use super::lines::{Piece, Pieces};
-use super::progress::Place;
+use super::lines::{Record, RecordSource};
+use super::progress::FilePosition;
 
 /// Options for CSV files. Options that are not given are detected from the file where that is unambiguous.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
@@ -112,7 +112,7 @@ fn parse_types(list: &str) -> Result<FieldTypes, &'static str> {
         let (column, name) = item
             .rsplit_once('=')
             .ok_or("give a column and a type, such as code=string")?;
-        let field_type = FieldType::named(name.trim())
+        let field_type = FieldType::from_name(name.trim())
             .ok_or("the types are float, integer, unsigned, boolean and string")?;
         Ok((column.to_string(), field_type))
     };
@@ -166,43 +166,43 @@ impl CsvArguments {
 }
 
 /// The rows of a file.
-pub struct Rows<'a> {
-    points: Points<'a>,
+pub struct CsvRecords<'a> {
+    points: PointReader<'a>,
     line: u64,
 }
 
-impl<'a> Rows<'a> {
-    pub fn new(points: Points<'a>) -> Self {
+impl<'a> CsvRecords<'a> {
+    pub fn new(points: PointReader<'a>) -> Self {
         Self { points, line: 0 }
     }
 }
 
-impl Pieces for Rows<'_> {
-    fn next(&mut self, points: &mut Vec<u8>) -> io::Result<Option<(u64, Piece)>> {
+impl RecordSource for CsvRecords<'_> {
+    fn next(&mut self, points: &mut Vec<u8>) -> io::Result<Option<(u64, Record)>> {
         let next = self.points.next(points).map_err(|error| match error {
             CsvError::Read(error) => error,
             other => io::Error::other(other),
         })?;
-        Ok(next.map(|(line, written)| {
+        Ok(next.map(|(line, result)| {
             self.line = line;
-            match written {
-                Ok(()) => (line, Piece::Point),
-                Err(reason) => (line, Piece::Refused(reason.to_string())),
+            match result {
+                Ok(()) => (line, Record::Point),
+                Err(reason) => (line, Record::Invalid(reason.to_string())),
             }
         }))
     }
 
     /// The line number is enough to find a row again.
-    fn place(&self) -> Place {
-        Place {
+    fn position(&self) -> FilePosition {
+        FilePosition {
             offset: 0,
             line: self.line,
         }
     }
 
-    fn skip_to(&mut self, place: Place) -> io::Result<()> {
+    fn skip_to(&mut self, position: FilePosition) -> io::Result<()> {
         let mut skipped = Vec::new();
-        while self.line < place.line && self.next(&mut skipped)?.is_some() {
+        while self.line < position.line && self.next(&mut skipped)?.is_some() {
             skipped.clear();
         }
         Ok(())

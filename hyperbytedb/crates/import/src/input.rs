@@ -4,16 +4,16 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
-use client::output::Failed;
+use client::output::CommandError;
 use encoding_rs::Encoding;
-use file_formats::Format;
+use file_formats::FileFormat;
 use flate2::read::MultiGzDecoder;
 
-const GZIP: &[u8] = &[0x1f, 0x8b];
+const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// A file, or standard input.
-pub struct Input {
+pub struct InputFile {
     path: PathBuf,
     encoding: Option<&'static Encoding>,
     /// A copy of the text, if the original cannot be read twice.
@@ -21,16 +21,16 @@ pub struct Input {
 }
 
 /// The text of a file from its start.
-pub struct Text {
-    pub format: Format,
+pub struct InputText {
+    pub format: FileFormat,
     /// True if one of the first lines is valid line protocol.
     pub has_points: bool,
-    pub text: Box<dyn BufRead>,
+    pub reader: Box<dyn BufRead>,
     /// The size in bytes, if known.
     pub length: Option<u64>,
 }
 
-impl Input {
+impl InputFile {
     pub fn new(path: &Path, encoding: Option<&'static Encoding>) -> Self {
         Self {
             path: path.to_path_buf(),
@@ -43,7 +43,7 @@ impl Input {
     ///
     /// # Errors
     /// When there is no disk space for a copy.
-    pub fn received(
+    pub fn from_upload(
         name: &str,
         content: &[u8],
         encoding: Option<&'static Encoding>,
@@ -93,7 +93,7 @@ impl Input {
     }
 
     /// An error that contains the name of the file.
-    pub fn failed(&self, error: impl std::fmt::Display) -> Failed {
+    pub fn error(&self, error: impl std::fmt::Display) -> CommandError {
         format!("{}: {error}", self.name()).into()
     }
 
@@ -101,43 +101,47 @@ impl Input {
     ///
     /// # Errors
     /// When the file does not exist.
-    pub fn open(&self) -> Result<Text, Failed> {
+    pub fn open(&self) -> Result<InputText, CommandError> {
         if let Some(copy) = &self.copy {
             let mut copy = copy.try_clone()?;
             copy.rewind()?;
-            return self.begin(Box::new(copy), None);
+            return self.decode(Box::new(copy), None);
         }
         if self.path.to_str() == Some("-") {
-            return self.begin(Box::new(io::stdin()), None);
+            return self.decode(Box::new(io::stdin()), None);
         }
-        let file = File::open(&self.path).map_err(|error| self.failed(error))?;
-        let found = file.metadata()?;
-        if found.is_dir() {
-            return Err(self.failed("is a directory; specify a file"));
+        let file = File::open(&self.path).map_err(|error| self.error(error))?;
+        let metadata = file.metadata()?;
+        if metadata.is_dir() {
+            return Err(self.error("is a directory; specify a file"));
         }
-        self.begin(Box::new(file), found.is_file().then_some(found.len()))
+        self.decode(Box::new(file), metadata.is_file().then_some(metadata.len()))
     }
 
-    fn begin(&self, mut source: Box<dyn Read>, length: Option<u64>) -> Result<Text, Failed> {
-        let named = |error: io::Error| self.failed(error);
-        let mut first = Vec::new();
-        let begin = source
+    fn decode(
+        &self,
+        mut source: Box<dyn Read>,
+        length: Option<u64>,
+    ) -> Result<InputText, CommandError> {
+        let with_name = |error: io::Error| self.error(error);
+        let mut magic = Vec::new();
+        let read_result = source
             .by_ref()
-            .take(GZIP.len() as u64)
-            .read_to_end(&mut first);
-        begin.map_err(named)?;
-        let is_packed = first == GZIP;
-        let source = Cursor::new(first).chain(source);
-        let source: Box<dyn Read> = match is_packed {
+            .take(GZIP_MAGIC.len() as u64)
+            .read_to_end(&mut magic);
+        read_result.map_err(with_name)?;
+        let is_gzip = magic == GZIP_MAGIC;
+        let source = Cursor::new(magic).chain(source);
+        let source: Box<dyn Read> = match is_gzip {
             true => Box::new(MultiGzDecoder::new(BufReader::new(source))),
             false => Box::new(source),
         };
-        let text = file_formats::Text::new(source, self.encoding).map_err(named)?;
-        Ok(Text {
+        let text = file_formats::TextReader::new(source, self.encoding).map_err(with_name)?;
+        Ok(InputText {
             format: text.format(),
             has_points: text.has_points(),
-            text: Box::new(BufReader::with_capacity(BUFFER_BYTES, text)),
-            length: length.filter(|_| !is_packed),
+            reader: Box::new(BufReader::with_capacity(BUFFER_BYTES, text)),
+            length: length.filter(|_| !is_gzip),
         })
     }
 
@@ -145,10 +149,10 @@ impl Input {
     ///
     /// # Errors
     /// When there is no disk space for the copy.
-    pub fn keep(&mut self, mut text: Text) -> Result<(), Failed> {
+    pub fn make_rereadable(&mut self, mut text: InputText) -> Result<(), CommandError> {
         if self.copy.is_none() && (self.path.to_str() == Some("-") || !self.path.is_file()) {
             let mut copy = tempfile::tempfile()?;
-            io::copy(&mut text.text, &mut copy).map_err(|error| self.failed(error))?;
+            io::copy(&mut text.reader, &mut copy).map_err(|error| self.error(error))?;
             (self.copy, self.encoding) = (Some(copy), None);
         }
         Ok(())

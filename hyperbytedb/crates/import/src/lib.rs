@@ -3,11 +3,11 @@
 mod csv;
 mod input;
 mod lines;
-mod order;
+mod ordering;
 mod progress;
 mod read;
 mod redirect;
-mod refused;
+mod rejected;
 mod send;
 mod statements;
 mod summary;
@@ -21,36 +21,36 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use client::connection::Connection;
-use client::output::{Failed, Partly, count, ended, print, warn};
+use client::output::{CommandError, PartialFailure, format_count, print, report_outcome, warn};
 use crossbeam_channel::bounded;
 use encoding_rs::Encoding;
 use file_formats::csv::Conflicts;
-use file_formats::{CsvOptions, Format, Plan, find_encoding};
+use file_formats::{CsvOptions, CsvPlan, FileFormat, find_encoding};
 
-use csv::{CsvArguments, Rows};
-use input::{Input, Text};
-use lines::{Lines, Piece, Pieces};
-use order::Ended;
-use progress::{Mark, Progress};
-use read::{Undone, read_all};
-use refused::Refused;
-use send::{Shared, send_all};
+use csv::{CsvArguments, CsvRecords};
+use input::{InputFile, InputText};
+use lines::{LineRecords, Record, RecordSource};
+use ordering::CompletionTracker;
+use progress::{Checkpoint, ProgressFile};
+use read::{ReadFailures, read_all};
+use rejected::RejectedLines;
+use send::{ImportState, send_all};
 use summary::CsvSummary;
 
-pub use client::retry::Answer;
+pub use client::retry::WriteResponse;
 pub use statements::execute;
-pub use upload::{OPTIONS, Upload, Uploaded};
+pub use upload::{FileUpload, UPLOAD_OPTIONS, UploadResult};
 
-pub const LIMIT: Duration = Duration::from_secs(120);
+pub const STATEMENT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The number of points that a dry run prints.
-const SHOWN_POINTS: usize = 10;
+const PREVIEW_POINTS: usize = 10;
 
 /// Import a file of line protocol, an InfluxDB export or CSV.
 ///
 /// Statements after `# DDL` are run first. `# CONTEXT-DATABASE:` and `# CONTEXT-RETENTION-POLICY:` set where the lines
 /// after them are written. If a file has several values for the same point, the last one wins.
 #[derive(Debug, Clone, Args)]
-pub struct Import {
+pub struct ImportCommand {
     /// File to import, optionally compressed with gzip (`-` for standard input)
     #[arg(required_unless_present = "path")]
     file: Option<PathBuf>,
@@ -88,7 +88,7 @@ pub struct Import {
     #[arg(long)]
     dry_run: bool,
     #[arg(skip)]
-    notes: Notes,
+    notes: DirectiveMode,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
@@ -97,15 +97,15 @@ pub struct Import {
 
 /// Whether statements and `# CONTEXT-` comments in the file are applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-enum Notes {
+enum DirectiveMode {
     #[default]
-    Followed,
-    Ignored,
+    Apply,
+    Ignore,
 }
 
 /// Write line protocol from a file or standard input
 #[derive(Debug, Clone, Args)]
-pub struct WriteLines {
+pub struct WriteCommand {
     /// File to write, optionally compressed with gzip (`-` for standard input)
     #[arg(default_value = "-")]
     file: PathBuf,
@@ -128,18 +128,18 @@ pub struct WriteLines {
     connection: Connection,
 }
 
-impl From<WriteLines> for Import {
-    fn from(lines: WriteLines) -> Self {
+impl From<WriteCommand> for ImportCommand {
+    fn from(command: WriteCommand) -> Self {
         Self {
-            file: Some(lines.file),
-            precision: Some(lines.precision),
-            retention_policy: lines.retention_policy,
-            database: Some(lines.database),
+            file: Some(command.file),
+            precision: Some(command.precision),
+            retention_policy: command.retention_policy,
+            database: Some(command.database),
             workers: 2,
-            rejected: lines.rejected,
-            encoding: lines.encoding,
-            notes: Notes::Ignored,
-            ..Self::to(lines.connection)
+            rejected: command.rejected,
+            encoding: command.encoding,
+            notes: DirectiveMode::Ignore,
+            ..Self::with_connection(command.connection)
         }
     }
 }
@@ -151,8 +151,8 @@ fn encoding(name: &str) -> Result<&'static Encoding, String> {
 }
 
 /// A file whose format was detected, ready to be read.
-struct Found<'a> {
-    pieces: &'a mut dyn Pieces,
+struct DetectedInput<'a> {
+    records: &'a mut dyn RecordSource,
     /// The length of the file in bytes, if known.
     length: Option<u64>,
     /// The unit of times.
@@ -162,13 +162,13 @@ struct Found<'a> {
 }
 
 #[must_use]
-pub fn run(import: &Import) -> ExitCode {
-    ended(import.run())
+pub fn run(command: &ImportCommand) -> ExitCode {
+    report_outcome(command.run())
 }
 
-impl Import {
+impl ImportCommand {
     /// The settings for lines that do not come from a file.
-    fn to(connection: Connection) -> Self {
+    fn with_connection(connection: Connection) -> Self {
         Self {
             file: None,
             path: None,
@@ -182,7 +182,7 @@ impl Import {
             resume: false,
             encoding: None,
             dry_run: false,
-            notes: Notes::Followed,
+            notes: DirectiveMode::Apply,
             connection,
             csv: CsvArguments::default(),
         }
@@ -200,21 +200,21 @@ impl Import {
         self.precision.as_deref().unwrap_or("ns")
     }
 
-    fn run(&self) -> Result<(), Failed> {
-        let mut input = Input::new(self.path(), self.encoding);
+    fn run(&self) -> Result<(), CommandError> {
+        let mut input = InputFile::new(self.path(), self.encoding);
         let name = input.name();
-        self.read(&mut input, &mut |found| {
-            found.notes.iter().for_each(|note| warn(note));
+        self.read(&mut input, &mut |detected| {
+            detected.notes.iter().for_each(|note| warn(note));
             let import = Self {
-                precision: Some(found.precision.to_string()),
+                precision: Some(detected.precision.to_string()),
                 ..self.clone()
             };
             if self.dry_run {
-                return preview(found.pieces);
+                return preview(detected.records);
             }
-            let (progress, from) = self.open_progress()?;
+            let (progress, checkpoint) = self.open_progress()?;
             import
-                .write(found.pieces, found.length, progress, from)?
+                .write(detected.records, detected.length, progress, checkpoint)?
                 .into_result(&name)
         })
     }
@@ -222,13 +222,13 @@ impl Import {
     /// Recognizes the format of a file and passes on its points.
     fn read(
         &self,
-        input: &mut Input,
-        take: &mut dyn FnMut(Found<'_>) -> Result<(), Failed>,
-    ) -> Result<(), Failed> {
+        input: &mut InputFile,
+        consume: &mut dyn FnMut(DetectedInput<'_>) -> Result<(), CommandError>,
+    ) -> Result<(), CommandError> {
         let mut text = input.open()?;
         if !self.is_csv(input, &text)? {
-            return take(Found {
-                pieces: &mut Lines::new(&mut text.text),
+            return consume(DetectedInput {
+                records: &mut LineRecords::new(&mut text.reader),
                 length: text.length,
                 precision: self.precision(),
                 notes: Vec::new(),
@@ -239,11 +239,16 @@ impl Import {
             precision: self.precision.clone(),
             ..self.csv.options()
         };
-        input.keep(text)?;
-        let open = || input.open().map(|text| text.text).map_err(io::Error::other);
-        let plan = Plan::new(&open, &options).map_err(|error| input.failed(error))?;
-        take(Found {
-            pieces: &mut Rows::new(plan.points(open()?)?),
+        input.make_rereadable(text)?;
+        let open = || {
+            input
+                .open()
+                .map(|text| text.reader)
+                .map_err(io::Error::other)
+        };
+        let plan = CsvPlan::new(&open, &options).map_err(|error| input.error(error))?;
+        consume(DetectedInput {
+            records: &mut CsvRecords::new(plan.points(open()?)?),
             length: None,
             precision: "ns",
             notes: plan.notes(),
@@ -251,29 +256,29 @@ impl Import {
     }
 
     /// Decides between CSV and line protocol. Fails for other formats, and if the command or its options do not fit.
-    fn is_csv(&self, input: &Input, text: &Text) -> Result<bool, Failed> {
+    fn is_csv(&self, input: &InputFile, text: &InputText) -> Result<bool, CommandError> {
         let is_csv = match text.format {
-            Format::Other(other) => {
-                return Err(input.failed(format!("the input is {}: {}", other.name, other.advice)));
+            FileFormat::Unsupported(other) => {
+                return Err(input.error(format!("the input is {}: {}", other.name, other.advice)));
             }
-            Format::Csv => true,
-            Format::LineProtocol => {
+            FileFormat::Csv => true,
+            FileFormat::LineProtocol => {
                 self.csv.forces_csv() || input.has_csv_extension() && !text.has_points
             }
         };
-        if is_csv && self.notes == Notes::Ignored {
-            return Err(input.failed("the input is CSV; use `hyperbytedb import`"));
+        if is_csv && self.notes == DirectiveMode::Ignore {
+            return Err(input.error("the input is CSV; use `hyperbytedb import`"));
         }
         if !is_csv && !self.csv.is_empty() {
-            return Err(input.failed("the input looks like line protocol, so CSV options do not apply; add --csv if it is CSV"));
+            return Err(input.error("the input looks like line protocol, so CSV options do not apply; add --csv if it is CSV"));
         }
         Ok(is_csv)
     }
 
     /// The progress file if the import is resumable, and the position to start from.
-    fn open_progress(&self) -> io::Result<(Option<Progress>, Mark)> {
+    fn open_progress(&self) -> io::Result<(Option<ProgressFile>, Checkpoint)> {
         if !self.resume {
-            return Ok((None, Mark::default()));
+            return Ok((None, Checkpoint::default()));
         }
         let encoding = self.encoding.map(Encoding::name);
         let options = format!(
@@ -285,64 +290,68 @@ impl Import {
                 self.csv.options()
             )
         );
-        Progress::open(self.path(), self.database.as_deref(), &options)
+        ProgressFile::open(self.path(), self.database.as_deref(), &options)
     }
 
     /// Writes all points from a position on, and prints the summary.
     fn write(
         &self,
-        pieces: &mut dyn Pieces,
+        records: &mut dyn RecordSource,
         length: Option<u64>,
-        progress: Option<Progress>,
-        from: Mark,
-    ) -> Result<Outcome, Failed> {
-        let mut open = OpenOptions::new();
+        progress: Option<ProgressFile>,
+        checkpoint: Checkpoint,
+    ) -> Result<ImportOutcome, CommandError> {
+        let mut open_options = OpenOptions::new();
         // A resumed import keeps the rejected lines of the earlier one.
-        open.create(true)
+        open_options
+            .create(true)
             .write(true)
             .append(self.resume)
             .truncate(!self.resume);
-        let named = |path: &PathBuf| {
-            let opened = open.open(path);
+        let open_file = |path: &PathBuf| {
+            let opened = open_options.open(path);
             opened.map_err(|error| format!("{}: {error}", path.display()))
         };
-        let rejected = self.rejected.as_ref().map(named).transpose()?;
-        let was_incomplete = from.is_incomplete;
-        let shared = Shared::new(Refused::new(rejected), Ended::new(progress));
-        let began = Instant::now();
+        let rejected_file = self.rejected.as_ref().map(open_file).transpose()?;
+        let was_incomplete = checkpoint.is_incomplete;
+        let shared = ImportState::new(
+            RejectedLines::new(rejected_file),
+            CompletionTracker::new(progress),
+        );
+        let started_at = Instant::now();
         let (batches, queue) = bounded(self.workers.max(1));
-        let undone = std::thread::scope(|scope| {
+        let read_failures = std::thread::scope(|scope| {
             for _ in 0..self.workers.max(1) {
                 let (queue, shared) = (queue.clone(), &shared);
                 scope.spawn(move || send_all(&self.connection, &queue, shared));
             }
             drop(queue);
             // The workers end when all senders are dropped.
-            read_all(self, pieces, from, length, batches, &shared)
+            read_all(self, records, checkpoint, length, batches, &shared)
         });
-        let refused = shared.refused.into_inner();
-        let refused = refused.show();
-        let failed = shared.failed.into_inner();
-        if let Some(failed) = failed {
-            return Err(failed.into());
+        let rejected = shared.rejected.into_inner();
+        let rejected_lines = rejected.print_reasons();
+        let error = shared.fatal_error.into_inner();
+        if let Some(error) = error {
+            return Err(error.into());
         }
-        let undone = undone?;
+        let read_failures = read_failures?;
         // A truncated file may be complete the next time.
         if let Some(progress) = shared
-            .ended
+            .completion
             .into_progress()
-            .filter(|_| undone.broken.is_none())
+            .filter(|_| read_failures.read_error.is_none())
         {
-            progress.end()?;
+            progress.remove()?;
         }
         let written = shared.written.into_inner();
         print(&format!(
             "{} in {:.1} s\n",
-            count(written, "line"),
-            began.elapsed().as_secs_f64()
+            format_count(written, "line"),
+            started_at.elapsed().as_secs_f64()
         ));
-        let counts = if undone.broken.is_none() {
-            pieces.finish_csv()?
+        let counts = if read_failures.read_error.is_none() {
+            records.finish_csv()?
         } else {
             None
         };
@@ -353,9 +362,9 @@ impl Import {
             print(&format!("{summary}\n"));
             summary.advice().into_iter().for_each(warn);
         }
-        Ok(Outcome {
-            refused,
-            undone,
+        Ok(ImportOutcome {
+            rejected_lines,
+            read_failures,
             was_incomplete,
             conflicts: counts.and_then(|counts| counts.overwrites.conflicts),
         })
@@ -363,26 +372,33 @@ impl Import {
 }
 
 /// What an import has not stored.
-struct Outcome {
-    refused: u64,
-    undone: Undone,
+struct ImportOutcome {
+    rejected_lines: u64,
+    read_failures: ReadFailures,
     /// True if the interrupted import that this one resumed had failures.
     was_incomplete: bool,
     conflicts: Option<Conflicts>,
 }
 
-impl Outcome {
+impl ImportOutcome {
     /// Succeeds only if everything in the file called `name` is stored.
-    fn into_result(self, name: &str) -> Result<(), Failed> {
+    fn into_result(self, name: &str) -> Result<(), CommandError> {
         let mut failures = Vec::new();
-        if self.refused > 0 {
-            let verb = if self.refused == 1 { "was" } else { "were" };
-            failures.push(format!("{} {verb} rejected", count(self.refused, "line")));
+        if self.rejected_lines > 0 {
+            let verb = if self.rejected_lines == 1 {
+                "was"
+            } else {
+                "were"
+            };
+            failures.push(format!(
+                "{} {verb} rejected",
+                format_count(self.rejected_lines, "line")
+            ));
         }
-        if self.undone.statements > 0 {
+        if self.read_failures.failed_statements > 0 {
             failures.push(format!(
                 "{} failed",
-                count(self.undone.statements, "statement")
+                format_count(self.read_failures.failed_statements, "statement")
             ));
         }
         if self.was_incomplete {
@@ -391,7 +407,7 @@ impl Outcome {
                     .to_string(),
             );
         }
-        if let Some((line, error)) = self.undone.broken {
+        if let Some((line, error)) = self.read_failures.read_error {
             failures.push(format!(
                 "{name} ends unexpectedly after line {line}: {error}"
             ));
@@ -400,7 +416,7 @@ impl Outcome {
         if failures.is_empty() {
             Ok(())
         } else {
-            Err(Partly(failures.join("; ")).into())
+            Err(PartialFailure(failures.join("; ")).into())
         }
     }
 }
@@ -409,38 +425,45 @@ impl Outcome {
 ///
 /// # Errors
 /// When the text cannot be read to its end, or the node does not answer for a long time.
-pub fn write_lines(connection: &Connection, text: &mut dyn BufRead) -> Result<u64, Failed> {
-    let import = Import::to(connection.clone());
-    let Outcome {
-        refused, undone, ..
-    } = import.write(&mut Lines::new(text), None, None, Mark::default())?;
-    match undone.broken {
+pub fn import_lines(connection: &Connection, text: &mut dyn BufRead) -> Result<u64, CommandError> {
+    let import = ImportCommand::with_connection(connection.clone());
+    let ImportOutcome {
+        rejected_lines,
+        read_failures,
+        ..
+    } = import.write(
+        &mut LineRecords::new(text),
+        None,
+        None,
+        Checkpoint::default(),
+    )?;
+    match read_failures.read_error {
         Some((_, error)) => Err(error.into()),
-        None => Ok(refused + undone.statements),
+        None => Ok(rejected_lines + read_failures.failed_statements),
     }
 }
 
 /// Prints the first points.
-fn preview(pieces: &mut dyn Pieces) -> Result<(), Failed> {
-    let (mut points, mut shown) = (Vec::new(), 0);
-    while shown < SHOWN_POINTS {
+fn preview(records: &mut dyn RecordSource) -> Result<(), CommandError> {
+    let (mut points, mut point_count) = (Vec::new(), 0);
+    while point_count < PREVIEW_POINTS {
         let start = points.len();
-        match pieces.next(&mut points)? {
+        match records.next(&mut points)? {
             None => break,
-            Some((_, Piece::Point)) => shown += 1,
-            Some((line, piece)) => {
+            Some((_, Record::Point)) => point_count += 1,
+            Some((line, record)) => {
                 points.truncate(start);
-                if let Piece::Refused(reason) = piece {
+                if let Record::Invalid(reason) = record {
                     warn(&format!("line {line}: {reason}"));
                 }
             }
         }
     }
     print(&String::from_utf8_lossy(&points));
-    pieces
+    records
         .finish_csv()?
         .iter()
-        .flat_map(summary::forecast)
+        .flat_map(summary::dry_run_warnings)
         .for_each(|warning| warn(&warning));
     warn("dry run: nothing was written");
     Ok(())

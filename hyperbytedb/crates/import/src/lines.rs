@@ -3,39 +3,39 @@
 use std::io::{self, BufRead, Cursor, Read};
 
 use file_formats::csv::{CsvCounts, CsvError};
-use points::line_protocol::is_whole;
+use points::line_protocol::is_complete_line;
 
-use super::progress::Place;
+use super::progress::FilePosition;
 
 /// The next element of a file.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Piece {
+pub enum Record {
     /// A point, whose line was appended.
     Point,
     Statement(String),
     /// The text after `#`.
     Comment(String),
     /// An invalid line, with the reason. Its text may have been appended.
-    Refused(String),
+    Invalid(String),
 }
 
 /// A source of points.
-pub trait Pieces {
+pub trait RecordSource {
     /// Reads the next record and returns it with its line number, or `None` at the end. Appends the text of points to
     /// `points`.
     ///
     /// # Errors
     /// When the file cannot be read any further. The points read so far are valid.
-    fn next(&mut self, points: &mut Vec<u8>) -> io::Result<Option<(u64, Piece)>>;
+    fn next(&mut self, points: &mut Vec<u8>) -> io::Result<Option<(u64, Record)>>;
 
     /// The position of the next record.
-    fn place(&self) -> Place;
+    fn position(&self) -> FilePosition;
 
     /// Continues at a position from an earlier run.
     ///
     /// # Errors
     /// When the file cannot be read.
-    fn skip_to(&mut self, place: Place) -> io::Result<()>;
+    fn skip_to(&mut self, position: FilePosition) -> io::Result<()>;
 
     /// If the file is CSV, reads it to its end and accounts for its rows.
     ///
@@ -47,33 +47,33 @@ pub trait Pieces {
 }
 
 /// The maximum length of a point with line breaks in a string.
-const POINT_BYTES_MAX: usize = 1 << 20;
+const MAX_POINT_BYTES: usize = 1 << 20;
 
 /// The lines of a text.
-pub struct Lines<'a> {
+pub struct LineRecords<'a> {
     text: &'a mut dyn BufRead,
     /// Lines that were read ahead while looking for the end of a string, and must be read again.
-    again: Cursor<Vec<u8>>,
-    place: Place,
+    pushed_back: Cursor<Vec<u8>>,
+    position: FilePosition,
     /// True if lines are statements.
     is_ddl: bool,
 }
 
-impl<'a> Lines<'a> {
+impl<'a> LineRecords<'a> {
     pub fn new(text: &'a mut dyn BufRead) -> Self {
         Self {
             text,
-            again: Cursor::default(),
-            place: Place::default(),
+            pushed_back: Cursor::default(),
+            position: FilePosition::default(),
             is_ddl: false,
         }
     }
 
     /// Appends a line. Returns its length in the file.
     fn read_line(&mut self, out: &mut Vec<u8>) -> io::Result<usize> {
-        match self.again.read_until(b'\n', out)? {
+        match self.pushed_back.read_until(b'\n', out)? {
             0 => self.text.read_until(b'\n', out),
-            read => Ok(read),
+            length => Ok(length),
         }
     }
 
@@ -81,45 +81,45 @@ impl<'a> Lines<'a> {
     /// is complete.
     fn read_point(&mut self, points: &mut Vec<u8>) -> io::Result<bool> {
         let start = points.len();
-        let read = self.read_line(points)?;
-        self.place.offset += read as u64;
-        self.place.line += u64::from(read > 0);
-        if read == 0 || points[start..].starts_with(b"#") {
+        let length = self.read_line(points)?;
+        self.position.offset += length as u64;
+        self.position.line += u64::from(length > 0);
+        if length == 0 || points[start..].starts_with(b"#") {
             return Ok(true);
         }
         if !points.ends_with(b"\n") {
             points.push(b'\n');
         }
-        if is_whole(&points[start..]) {
+        if is_complete_line(&points[start..]) {
             return Ok(true);
         }
-        let (first, mut lines) = (points.len(), 0);
-        while points.len() - start < POINT_BYTES_MAX {
-            let from = points.len();
+        let (first_line_end, mut extra_lines) = (points.len(), 0);
+        while points.len() - start < MAX_POINT_BYTES {
+            let line_start = points.len();
             if self.read_line(points)? == 0 {
                 break;
             }
-            lines += 1;
+            extra_lines += 1;
             // Only a quotation mark can end a string.
-            if points[from..].contains(&b'"') && is_whole(&points[start..]) {
-                self.place.offset += (points.len() - first) as u64;
-                self.place.line += lines;
+            if points[line_start..].contains(&b'"') && is_complete_line(&points[start..]) {
+                self.position.offset += (points.len() - first_line_end) as u64;
+                self.position.line += extra_lines;
                 return Ok(true);
             }
         }
         // The quotation mark is never closed, so the following lines stand on their own.
-        let mut again = points.split_off(first);
-        self.again.read_to_end(&mut again)?;
-        self.again = Cursor::new(again);
+        let mut lookahead = points.split_off(first_line_end);
+        self.pushed_back.read_to_end(&mut lookahead)?;
+        self.pushed_back = Cursor::new(lookahead);
         Ok(false)
     }
 }
 
-impl Pieces for Lines<'_> {
-    fn next(&mut self, points: &mut Vec<u8>) -> io::Result<Option<(u64, Piece)>> {
+impl RecordSource for LineRecords<'_> {
+    fn next(&mut self, points: &mut Vec<u8>) -> io::Result<Option<(u64, Record)>> {
         loop {
-            let (start, number) = (points.len(), self.place.line + 1);
-            let is_whole = self.read_point(points).inspect_err(|_| {
+            let (start, line_number) = (points.len(), self.position.line + 1);
+            let is_complete = self.read_point(points).inspect_err(|_| {
                 // Drop a truncated last line, because it could be read as another point.
                 points.truncate(start);
             })?;
@@ -128,34 +128,34 @@ impl Pieces for Lines<'_> {
                 return Ok(None);
             }
             let text = || String::from_utf8_lossy(line).trim().to_string();
-            let piece = match line.trim_ascii_start().first() {
+            let record = match line.trim_ascii_start().first() {
                 Some(b'#') => {
                     let text = text().trim_start_matches('#').trim().to_string();
                     self.is_ddl = text == "DDL" || (self.is_ddl && text != "DML");
-                    Some(Piece::Comment(text))
+                    Some(Record::Comment(text))
                 }
-                Some(_) if self.is_ddl => Some(Piece::Statement(text())),
-                Some(_) if is_whole => return Ok(Some((number, Piece::Point))),
+                Some(_) if self.is_ddl => Some(Record::Statement(text())),
+                Some(_) if is_complete => return Ok(Some((line_number, Record::Point))),
                 Some(_) => {
                     let reason = "unbalanced quotes".to_string();
-                    return Ok(Some((number, Piece::Refused(reason))));
+                    return Ok(Some((line_number, Record::Invalid(reason))));
                 }
                 None => None,
             };
             points.truncate(start);
-            if let Some(piece) = piece {
-                return Ok(Some((number, piece)));
+            if let Some(record) = record {
+                return Ok(Some((line_number, record)));
             }
         }
     }
 
-    fn place(&self) -> Place {
-        self.place
+    fn position(&self) -> FilePosition {
+        self.position
     }
 
-    fn skip_to(&mut self, place: Place) -> io::Result<()> {
-        io::copy(&mut self.text.take(place.offset), &mut io::sink())?;
-        self.place = place;
+    fn skip_to(&mut self, position: FilePosition) -> io::Result<()> {
+        io::copy(&mut self.text.take(position.offset), &mut io::sink())?;
+        self.position = position;
         Ok(())
     }
 }
@@ -164,63 +164,63 @@ impl Pieces for Lines<'_> {
 mod tests {
     use super::*;
 
-    fn pieces(mut text: &[u8]) -> Vec<(u64, Piece, String)> {
-        let mut lines = Lines::new(&mut text);
-        let (mut found, mut points) = (Vec::new(), Vec::new());
-        while let Some((number, piece)) = lines.next(&mut points).unwrap() {
-            found.push((
+    fn parse_records(mut text: &[u8]) -> Vec<(u64, Record, String)> {
+        let mut lines = LineRecords::new(&mut text);
+        let (mut records, mut points) = (Vec::new(), Vec::new());
+        while let Some((number, record)) = lines.next(&mut points).unwrap() {
+            records.push((
                 number,
-                piece,
+                record,
                 String::from_utf8(std::mem::take(&mut points)).unwrap(),
             ));
         }
-        found
+        records
     }
 
     #[test]
-    fn a_text_is_points_and_what_an_export_puts_between_them() {
+    fn export_splits_into_points_statements_and_comments() {
         let text = "# DDL\r\nCREATE DATABASE d\r\n\r\n# DML\n# CONTEXT-DATABASE: d\na v=\"x\ny\" 1\r\nb,t=\"q v=\"\\\"\" 2\n \nc v=1";
-        let comment = |text: &str| Piece::Comment(text.to_string());
-        let nothing = String::new;
+        let comment = |text: &str| Record::Comment(text.to_string());
+        let empty = String::new;
         assert_eq!(
-            pieces(text.as_bytes()),
+            parse_records(text.as_bytes()),
             [
-                (1, comment("DDL"), nothing()),
-                (2, Piece::Statement("CREATE DATABASE d".into()), nothing()),
-                (4, comment("DML"), nothing()),
-                (5, comment("CONTEXT-DATABASE: d"), nothing()),
-                (6, Piece::Point, "a v=\"x\ny\" 1\r\n".into()),
-                (8, Piece::Point, "b,t=\"q v=\"\\\"\" 2\n".into()),
-                (10, Piece::Point, "c v=1\n".into()),
+                (1, comment("DDL"), empty()),
+                (2, Record::Statement("CREATE DATABASE d".into()), empty()),
+                (4, comment("DML"), empty()),
+                (5, comment("CONTEXT-DATABASE: d"), empty()),
+                (6, Record::Point, "a v=\"x\ny\" 1\r\n".into()),
+                (8, Record::Point, "b,t=\"q v=\"\\\"\" 2\n".into()),
+                (10, Record::Point, "c v=1\n".into()),
             ]
         );
     }
 
     #[test]
-    fn a_quotation_mark_that_nobody_closes_takes_no_other_line_along() {
+    fn unclosed_quote_rejects_only_its_own_line() {
         let text = format!("a v=\"x 1\n{}c v=", "b v=1 2\n".repeat(200_000));
-        let found = pieces(text.as_bytes());
-        let refused = Piece::Refused("unbalanced quotes".into());
-        assert_eq!(found[0], (1, refused, "a v=\"x 1\n".into()));
-        assert_eq!(found[1], (2, Piece::Point, "b v=1 2\n".into()));
-        assert_eq!(found.len(), 200_002);
-        assert_eq!(found[200_001], (200_002, Piece::Point, "c v=\n".into()));
+        let records = parse_records(text.as_bytes());
+        let invalid = Record::Invalid("unbalanced quotes".into());
+        assert_eq!(records[0], (1, invalid, "a v=\"x 1\n".into()));
+        assert_eq!(records[1], (2, Record::Point, "b v=1 2\n".into()));
+        assert_eq!(records.len(), 200_002);
+        assert_eq!(records[200_001], (200_002, Record::Point, "c v=\n".into()));
     }
 
     #[test]
-    fn a_place_is_found_again() {
+    fn reading_resumes_at_saved_position() {
         let text = b"a v=1\n\nb v=\"\n\" 2\nc v=3\n";
         let mut source = &text[..];
-        let mut lines = Lines::new(&mut source);
+        let mut lines = LineRecords::new(&mut source);
         let mut points = Vec::new();
         lines.next(&mut points).unwrap();
         lines.next(&mut points).unwrap();
-        let place = lines.place();
+        let position = lines.position();
         let mut source = &text[..];
-        let mut again = Lines::new(&mut source);
-        again.skip_to(place).unwrap();
+        let mut resumed = LineRecords::new(&mut source);
+        resumed.skip_to(position).unwrap();
         points.clear();
-        assert_eq!(again.next(&mut points).unwrap(), Some((5, Piece::Point)));
+        assert_eq!(resumed.next(&mut points).unwrap(), Some((5, Record::Point)));
         assert_eq!(points, b"c v=3\n");
     }
 }

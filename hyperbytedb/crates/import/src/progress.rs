@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use flate2::Crc;
 use serde::{Deserialize, Serialize};
 
-const BEGINNING_BYTES: u64 = 64 << 10;
+const FINGERPRINT_BYTES: u64 = 64 << 10;
 
 /// A position in a file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct FilePosition {
     /// The number of bytes before it, after decompression.
     pub offset: u64,
     /// The number of lines before it.
@@ -21,9 +21,9 @@ pub struct Place {
 
 /// A position in a file, and the target of the lines after it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mark {
+pub struct Checkpoint {
     #[serde(flatten)]
-    pub place: Place,
+    pub position: FilePosition,
     pub database: Option<String>,
     pub policy: Option<String>,
     /// The database in the file that `--db` replaces.
@@ -43,51 +43,51 @@ pub struct Mark {
 
 /// Identifies a file, to detect that it was replaced.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Fingerprint {
+struct FileFingerprint {
     bytes: u64,
     /// The CRC-32 of its first bytes.
     beginning: u32,
 }
 
-impl Fingerprint {
-    fn of(file: &Path) -> io::Result<Self> {
-        let mut beginning = Vec::new();
-        let open = File::open(file)?;
-        let bytes = open.metadata()?.len();
-        open.take(BEGINNING_BYTES).read_to_end(&mut beginning)?;
-        let mut sum = Crc::new();
-        sum.update(&beginning);
+impl FileFingerprint {
+    fn from_file(file: &Path) -> io::Result<Self> {
+        let mut prefix = Vec::new();
+        let handle = File::open(file)?;
+        let bytes = handle.metadata()?.len();
+        handle.take(FINGERPRINT_BYTES).read_to_end(&mut prefix)?;
+        let mut crc = Crc::new();
+        crc.update(&prefix);
         Ok(Self {
             bytes,
-            beginning: sum.sum(),
+            beginning: crc.sum(),
         })
     }
 }
 
 /// The contents of the progress file.
 #[derive(Serialize, Deserialize)]
-struct Note {
-    file: Fingerprint,
+struct SavedProgress {
+    file: FileFingerprint,
     /// The option `--db`, on which the checkpoint's target depends.
     #[serde(default)]
     database_option: Option<String>,
     /// The CRC-32 of the other options that affect the points.
     #[serde(default)]
     options: Option<u32>,
-    mark: Mark,
+    mark: Checkpoint,
 }
 
 /// Writes the progress file.
-pub struct Progress {
+pub struct ProgressFile {
     path: PathBuf,
-    file: Fingerprint,
+    file: FileFingerprint,
     database_option: Option<String>,
     options: u32,
     /// Batches finish in any order, so the checkpoint of a later one may not reflect a rejection in an earlier one.
     pub is_incomplete: bool,
 }
 
-impl Progress {
+impl ProgressFile {
     /// Opens or creates the progress file. Returns the position at which an earlier import of the file was interrupted.
     /// An import from standard input cannot be resumed.
     ///
@@ -97,32 +97,35 @@ impl Progress {
         file: &Path,
         database: Option<&str>,
         options: &str,
-    ) -> io::Result<(Option<Self>, Mark)> {
+    ) -> io::Result<(Option<Self>, Checkpoint)> {
         if file.to_str() == Some("-") {
-            return Ok((None, Mark::default()));
+            return Ok((None, Checkpoint::default()));
         }
         let mut path = file.to_path_buf();
         path.as_mut_os_string().push(".progress");
-        let now = Fingerprint::of(file)?;
-        let note: Option<Note> = match fs::read(&path) {
+        let fingerprint = FileFingerprint::from_file(file)?;
+        let saved: Option<SavedProgress> = match fs::read(&path) {
             // A power loss may have truncated the progress file. The import then starts over, which is harmless because
             // points are idempotent.
             Ok(text) => serde_json::from_slice(&text).ok(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),
         };
-        if note.as_ref().is_some_and(|note| note.file != now) {
+        if saved
+            .as_ref()
+            .is_some_and(|saved| saved.file != fingerprint)
+        {
             return Err(io::Error::other(format!(
                 "{} belongs to a different version of the file: remove it to start over",
                 path.display()
             )));
         }
         let database_option = database.map(str::to_string);
-        if let Some(note) = note
+        if let Some(saved) = saved
             .as_ref()
-            .filter(|note| note.database_option != database_option)
+            .filter(|saved| saved.database_option != database_option)
         {
-            let earlier = note.database_option.as_ref();
+            let earlier = saved.database_option.as_ref();
             return Err(io::Error::other(format!(
                 "{} belongs to an import {}: resume with the same option, or remove it to start over",
                 path.display(),
@@ -131,12 +134,12 @@ impl Progress {
                 ))
             )));
         }
-        let mut sum = Crc::new();
-        sum.update(options.as_bytes());
-        let options = sum.sum();
-        if note
+        let mut crc = Crc::new();
+        crc.update(options.as_bytes());
+        let options = crc.sum();
+        if saved
             .as_ref()
-            .and_then(|note| note.options)
+            .and_then(|saved| saved.options)
             .is_some_and(|earlier| earlier != options)
         {
             return Err(io::Error::other(format!(
@@ -144,42 +147,42 @@ impl Progress {
                 path.display()
             )));
         }
-        let from = note.map(|note| note.mark).unwrap_or_default();
+        let checkpoint = saved.map(|saved| saved.mark).unwrap_or_default();
         let progress = Self {
             path,
-            file: now,
+            file: fingerprint,
             database_option,
             options,
-            is_incomplete: from.is_incomplete,
+            is_incomplete: checkpoint.is_incomplete,
         };
-        Ok((Some(progress), from))
+        Ok((Some(progress), checkpoint))
     }
 
     /// Records that everything before a checkpoint is written.
     ///
     /// # Errors
     /// When the progress file cannot be written.
-    pub fn note(&mut self, mark: Mark) -> io::Result<()> {
-        let mut new = self.path.clone();
-        new.as_mut_os_string().push(".new");
-        let note = Note {
+    pub fn save(&mut self, checkpoint: Checkpoint) -> io::Result<()> {
+        let mut temporary_path = self.path.clone();
+        temporary_path.as_mut_os_string().push(".new");
+        let saved = SavedProgress {
             file: self.file.clone(),
             database_option: self.database_option.clone(),
             options: Some(self.options),
-            mark: Mark {
+            mark: Checkpoint {
                 is_incomplete: self.is_incomplete,
-                ..mark
+                ..checkpoint
             },
         };
-        fs::write(&new, serde_json::to_vec(&note)?)?;
-        fs::rename(new, &self.path)
+        fs::write(&temporary_path, serde_json::to_vec(&saved)?)?;
+        fs::rename(temporary_path, &self.path)
     }
 
     /// Removes the progress file after a complete import.
     ///
     /// # Errors
     /// When it cannot be removed.
-    pub fn end(self) -> io::Result<()> {
+    pub fn remove(self) -> io::Result<()> {
         match fs::remove_file(self.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
@@ -191,10 +194,10 @@ impl Progress {
 mod tests {
     use super::*;
 
-    fn mark(offset: u64) -> Mark {
-        Mark {
-            place: Place { offset, line: 1 },
-            ..Mark::default()
+    fn checkpoint(offset: u64) -> Checkpoint {
+        Checkpoint {
+            position: FilePosition { offset, line: 1 },
+            ..Checkpoint::default()
         }
     }
 
@@ -205,31 +208,43 @@ mod tests {
         fs::write(&file, "m v=1 1\n").unwrap();
         let options = [None, Some("a"), Some("b")];
         for first in options {
-            let mut progress = Progress::open(&file, first, "").unwrap().0.unwrap();
-            progress.note(mark(4)).unwrap();
+            let mut progress = ProgressFile::open(&file, first, "").unwrap().0.unwrap();
+            progress.save(checkpoint(4)).unwrap();
             for second in options {
-                assert_eq!(Progress::open(&file, second, "").is_ok(), first == second);
+                assert_eq!(
+                    ProgressFile::open(&file, second, "").is_ok(),
+                    first == second
+                );
             }
-            progress.end().unwrap();
+            progress.remove().unwrap();
         }
     }
 
     #[test]
-    fn a_note_is_about_one_file() {
+    fn resume_rejects_changed_input_file() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("lines");
         fs::write(&file, "m v=1 1\n").unwrap();
-        let (progress, from) = Progress::open(&file, None, "").unwrap();
-        assert_eq!(from, Mark::default());
+        let (progress, start) = ProgressFile::open(&file, None, "").unwrap();
+        assert_eq!(start, Checkpoint::default());
         let mut progress = progress.unwrap();
-        progress.note(mark(20)).unwrap();
-        assert_eq!(Progress::open(&file, None, "").unwrap().1, mark(20));
+        progress.save(checkpoint(20)).unwrap();
+        assert_eq!(
+            ProgressFile::open(&file, None, "").unwrap().1,
+            checkpoint(20)
+        );
         // Otherwise, the beginning of another file with the same name would be skipped.
         fs::write(&file, "m v=2 1\n").unwrap();
-        let refused = Progress::open(&file, None, "").err().unwrap().to_string();
-        assert!(refused.contains("lines.progress"), "{refused}");
+        let error = ProgressFile::open(&file, None, "")
+            .err()
+            .unwrap()
+            .to_string();
+        assert!(error.contains("lines.progress"), "{error}");
         fs::write(&file, "m v=1 1\n").unwrap();
-        progress.end().unwrap();
-        assert_eq!(Progress::open(&file, None, "").unwrap().1, Mark::default());
+        progress.remove().unwrap();
+        assert_eq!(
+            ProgressFile::open(&file, None, "").unwrap().1,
+            Checkpoint::default()
+        );
     }
 }

@@ -21,15 +21,15 @@ pub enum RedirectError {
 }
 
 /// Replaces the database of a file by another one.
-pub struct Redirect<'a> {
+pub struct DatabaseRedirect<'a> {
     pub target: &'a str,
     /// The database that the file has named so far.
     pub source: &'a mut Option<String>,
 }
 
-impl Redirect<'_> {
+impl DatabaseRedirect<'_> {
     /// The database that takes the place of one in the file.
-    pub fn database(&mut self, name: &str) -> Result<String, RedirectError> {
+    pub fn map_database(&mut self, name: &str) -> Result<String, RedirectError> {
         let source = self.source.get_or_insert_with(|| name.to_string());
         if source != name {
             return Err(RedirectError::SeveralDatabases(
@@ -41,7 +41,7 @@ impl Redirect<'_> {
     }
 
     /// The text to run in place of a line of statements.
-    pub fn statements(&mut self, text: &str) -> Result<String, RedirectError> {
+    pub fn rewrite_statements(&mut self, text: &str) -> Result<String, RedirectError> {
         // The node has the same parser, and reports the error.
         let Ok(original) = parse_query(text) else {
             return Ok(text.to_string());
@@ -64,7 +64,7 @@ impl Redirect<'_> {
                 }
                 other => return Err(RedirectError::Statement(other.to_string())),
             };
-            *name = self.database(name)?;
+            *name = self.map_database(name)?;
         }
         // Printing would redact a password.
         Ok(if query == original {
@@ -81,12 +81,15 @@ mod tests {
 
     fn redirect(target: &str, lines: &[&str]) -> Result<Vec<String>, RedirectError> {
         let source = &mut None;
-        let mut redirect = Redirect { target, source };
-        lines.iter().map(|line| redirect.statements(line)).collect()
+        let mut redirect = DatabaseRedirect { target, source };
+        lines
+            .iter()
+            .map(|line| redirect.rewrite_statements(line))
+            .collect()
     }
 
     #[test]
-    fn statements_about_the_database_get_the_new_name() {
+    fn ddl_is_rewritten_to_target_database() {
         let lines = [
             "CREATE DATABASE d WITH NAME autogen",
             "CREATE RETENTION POLICY d ON d DURATION 1w REPLICATION 1",
@@ -103,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn statement_that_could_reach_the_original_runs_only_if_that_is_the_target() {
+    fn select_into_runs_only_if_source_is_target() {
         let lines = ["CREATE DATABASE d", "SELECT v INTO d..m FROM d..n"];
         assert!(matches!(
             redirect("copy", &lines),

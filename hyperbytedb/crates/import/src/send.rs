@@ -5,32 +5,32 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use client::connection::{Connection, ConnectionError};
 use client::output::warn;
-use client::retry::{Answer, deliver};
+use client::retry::{WriteResponse, write_with_retry};
 use crossbeam_channel::Receiver;
 use parking_lot::Mutex;
 
-use super::order::Ended;
-use super::progress::Mark;
-use super::refused::Refused;
+use super::ordering::CompletionTracker;
+use super::progress::Checkpoint;
+use super::rejected::RejectedLines;
 use super::summary::NodeRejections;
 
 /// Points with the same target.
-pub struct Batch {
+pub struct ImportBatch {
     /// The path of the request.
     pub path: String,
     pub text: Vec<u8>,
-    pub lines: Vec<Line>,
+    pub lines: Vec<BatchLine>,
     /// The index of the batch.
     pub number: u64,
     /// The batch that must finish before this one is sent.
-    pub after: Option<u64>,
+    pub depends_on: Option<u64>,
     /// The position in the file after this batch.
-    pub mark: Mark,
+    pub checkpoint: Checkpoint,
 }
 
 /// A line of a batch.
 #[derive(Clone, Copy)]
-pub struct Line {
+pub struct BatchLine {
     /// Its end in the text.
     pub end: usize,
     /// Its number in the file.
@@ -38,191 +38,202 @@ pub struct Line {
 }
 
 /// The state shared by all workers.
-pub struct Shared {
+pub struct ImportState {
     pub written: AtomicU64,
-    pub refused: Mutex<Refused>,
+    pub rejected: Mutex<RejectedLines>,
     pub rejections: Mutex<NodeRejections>,
-    pub ended: Ended,
+    pub completion: CompletionTracker,
     /// The error that aborted the import.
-    pub failed: Mutex<Option<ConnectionError>>,
+    pub fatal_error: Mutex<Option<ConnectionError>>,
     /// The reason why the node currently delays writes.
-    waiting: Mutex<String>,
+    backoff_reason: Mutex<String>,
 }
 
-impl Shared {
-    pub fn new(refused: Refused, ended: Ended) -> Self {
+impl ImportState {
+    pub fn new(rejected: RejectedLines, completion: CompletionTracker) -> Self {
         Self {
             written: AtomicU64::new(0),
-            refused: Mutex::new(refused),
+            rejected: Mutex::new(rejected),
             rejections: Mutex::default(),
-            ended,
-            failed: Mutex::new(None),
-            waiting: Mutex::default(),
+            completion,
+            fatal_error: Mutex::new(None),
+            backoff_reason: Mutex::default(),
         }
     }
 
     pub fn has_failed(&self) -> bool {
-        let failed = self.failed.lock();
-        failed.is_some()
+        let fatal_error = self.fatal_error.lock();
+        fatal_error.is_some()
     }
 
     /// Prints the reason for a delay, once.
-    fn tell(&self, reason: &str) {
-        let mut waiting = self.waiting.lock();
-        if *waiting != reason {
+    fn report_backoff(&self, reason: &str) {
+        let mut last_reason = self.backoff_reason.lock();
+        if *last_reason != reason {
             warn(&format!(
                 "the node is not accepting writes, retrying: {}",
                 reason.trim()
             ));
-            *waiting = reason.to_string();
+            *last_reason = reason.to_string();
         }
     }
 
     /// Records rejected lines of a text.
-    pub fn refuse(
+    pub fn reject(
         &self,
         reason: &str,
-        number: u64,
-        lines: u64,
+        line_number: u64,
+        line_count: u64,
         text: &[u8],
     ) -> Result<(), ConnectionError> {
-        let mut refused = self.refused.lock();
-        let taken = refused.take(reason, number, lines, text);
-        taken.map_err(|error| ConnectionError::Refused(error.to_string()))
+        let mut rejected = self.rejected.lock();
+        let result = rejected.record(reason, line_number, line_count, text);
+        result.map_err(|error| ConnectionError::Rejected(error.to_string()))
     }
 }
 
 /// Sends batches until the queue is closed.
-pub fn send_all(connection: &Connection, queue: &Receiver<Batch>, shared: &Shared) {
-    let sent = connection.session().and_then(|mut session| {
-        let tell = |reason: &str| shared.tell(reason);
-        let mut post =
-            |path: &str, body: &Bytes| deliver(&mut session, path, "text/plain", body, &tell);
+pub fn send_all(connection: &Connection, queue: &Receiver<ImportBatch>, shared: &ImportState) {
+    let result = connection.session().and_then(|mut session| {
+        let on_backoff = |reason: &str| shared.report_backoff(reason);
+        let mut post = |path: &str, body: &Bytes| {
+            write_with_retry(&mut session, path, "text/plain", body, &on_backoff)
+        };
         let post = &mut post;
-        let mut sender = Sender { post, shared };
+        let mut sender = BatchSender { post, shared };
         queue.iter().try_for_each(|batch| sender.send(batch))
     });
-    if let Err(error) = sent {
-        let mut failed = shared.failed.lock();
-        failed.get_or_insert(error);
-        drop(failed);
-        shared.ended.give_up();
+    if let Err(error) = result {
+        let mut fatal_error = shared.fatal_error.lock();
+        fatal_error.get_or_insert(error);
+        drop(fatal_error);
+        shared.completion.abort();
         // Drain the queue, so that the reader does not block for ever.
         queue.iter().for_each(drop);
     }
 }
 
 /// Sends a body to a path and returns the node's decision.
-pub type Post<'a> = dyn FnMut(&str, &Bytes) -> Result<Answer, ConnectionError> + 'a;
+pub type PostFn<'a> = dyn FnMut(&str, &Bytes) -> Result<WriteResponse, ConnectionError> + 'a;
 
-pub struct Sender<'a> {
-    pub post: &'a mut Post<'a>,
-    pub shared: &'a Shared,
+pub struct BatchSender<'a> {
+    pub post: &'a mut PostFn<'a>,
+    pub shared: &'a ImportState,
 }
 
-impl Sender<'_> {
-    fn send(&mut self, batch: Batch) -> Result<(), ConnectionError> {
+impl BatchSender<'_> {
+    fn send(&mut self, batch: ImportBatch) -> Result<(), ConnectionError> {
         if batch
-            .after
-            .is_some_and(|after| !self.shared.ended.wait_for(after))
+            .depends_on
+            .is_some_and(|dependency| !self.shared.completion.wait_for(dependency))
         {
             // Another worker has reported the reason.
             return Ok(());
         }
-        self.store(&batch.path, &batch.text.into(), &batch.lines, 0)?;
-        let mut mark = batch.mark;
-        mark.is_incomplete |= self.shared.refused.lock().lines() > 0;
-        let ended = self.shared.ended.end(batch.number, mark);
-        ended.map_err(|error| ConnectionError::Refused(error.to_string()))
+        self.write_lines(&batch.path, &batch.text.into(), &batch.lines, 0)?;
+        let mut checkpoint = batch.checkpoint;
+        checkpoint.is_incomplete |= self.shared.rejected.lock().count() > 0;
+        let result = self
+            .shared
+            .completion
+            .mark_finished(batch.number, checkpoint);
+        result.map_err(|error| ConnectionError::Rejected(error.to_string()))
     }
 
     /// Writes lines; `start` is the offset of the first one in the text. If only some lines of a request are rejected,
     /// it is repeated in halves, so that the user learns which lines are wrong. Repeating points is harmless.
-    pub fn store(
+    pub fn write_lines(
         &mut self,
         path: &str,
         text: &Bytes,
-        lines: &[Line],
+        lines: &[BatchLine],
         start: usize,
     ) -> Result<(), ConnectionError> {
         let (Some(first), Some(last)) = (lines.first(), lines.last()) else {
             return Ok(());
         };
         let body = text.slice(start..last.end);
-        let answer = (self.post)(path, &body)?;
+        let response = (self.post)(path, &body)?;
         let count = lines.len() as u64;
-        let refused = match answer.status {
+        let rejected_count = match response.status {
             204 => 0,
             413 => count,
             // The other lines of the request are stored.
-            400 if is_partial(&answer.told) => {
-                let counted = answer
-                    .refused
-                    .unwrap_or_else(|| refused_lines(&answer.told));
+            400 if is_partial_write(&response.message) => {
+                let counted = response
+                    .rejected_lines
+                    .unwrap_or_else(|| parse_rejected_count(&response.message));
                 counted.clamp(1, count)
             }
             404 => {
-                let told = answer.told;
-                return Err(ConnectionError::Refused(format!(
-                    "{told}; create it with `hyperbytedb query 'CREATE DATABASE …'`"
+                let message = response.message;
+                return Err(ConnectionError::Rejected(format!(
+                    "{message}; create it with `hyperbytedb query 'CREATE DATABASE …'`"
                 )));
             }
             status => {
-                let told = answer.told;
-                return Err(ConnectionError::Refused(format!("{status}: {told}")));
+                let message = response.message;
+                return Err(ConnectionError::Rejected(format!("{status}: {message}")));
             }
         };
         // Each line that cannot be parsed has its own reason.
-        let is_mixed = refused < count || answer.told.contains("unable to parse");
-        let is_in_parts =
-            refused > 0 && count > 1 && (answer.status == 413 || is_mixed && self.is_sought());
-        if is_in_parts {
-            let (before, behind) = lines.split_at(lines.len() / 2);
-            let middle = before.last().map_or(start, |line| line.end);
-            self.store(path, text, before, start)?;
-            return self.store(path, text, behind, middle);
+        let is_mixed = rejected_count < count || response.message.contains("unable to parse");
+        let should_split = rejected_count > 0
+            && count > 1
+            && (response.status == 413 || is_mixed && self.should_bisect());
+        if should_split {
+            let (first_half, second_half) = lines.split_at(lines.len() / 2);
+            let middle = first_half.last().map_or(start, |line| line.end);
+            self.write_lines(path, text, first_half, start)?;
+            return self.write_lines(path, text, second_half, middle);
         }
         self.shared
             .written
-            .fetch_add(count - refused, Ordering::Relaxed);
-        if refused == 0 {
+            .fetch_add(count - rejected_count, Ordering::Relaxed);
+        if rejected_count == 0 {
             return Ok(());
         }
-        self.shared.rejections.lock().add(refused, &body);
-        self.shared
-            .refuse(reason_of(&answer.told), first.number, refused, &body)
+        self.shared.rejections.lock().add(rejected_count, &body);
+        self.shared.reject(
+            extract_reason(&response.message),
+            first.number,
+            rejected_count,
+            &body,
+        )
     }
 
-    fn is_sought(&self) -> bool {
-        let mut refused = self.shared.refused.lock();
-        refused.is_sought()
+    fn should_bisect(&self) -> bool {
+        let mut rejected = self.shared.rejected.lock();
+        rejected.should_bisect()
     }
 }
 
 /// Returns true if an error concerns only some lines. Otherwise, no line of the request was stored.
-fn is_partial(told: &str) -> bool {
-    told.contains("partial write") || told.contains("unable to parse")
+fn is_partial_write(message: &str) -> bool {
+    message.contains("partial write") || message.contains("unable to parse")
 }
 
 /// The number of rejected lines according to the message, for nodes that do not return the count of lines.
-fn refused_lines(told: &str) -> u64 {
-    let dropped = told.rsplit_once("dropped=").map(|(_, rest)| rest);
+fn parse_rejected_count(message: &str) -> u64 {
+    let dropped = message.rsplit_once("dropped=").map(|(_, rest)| rest);
     let dropped = dropped.and_then(|rest| {
         let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
         digits.parse::<u64>().ok()
     });
-    dropped.unwrap_or(0) + told.matches("unable to parse").count() as u64
+    dropped.unwrap_or(0) + message.matches("unable to parse").count() as u64
 }
 
 /// The reason in a message, without the line that it refers to.
-fn reason_of(told: &str) -> &str {
-    let told = told.strip_prefix("partial write: ").unwrap_or(told);
-    let told = told
+fn extract_reason(message: &str) -> &str {
+    let message = message.strip_prefix("partial write: ").unwrap_or(message);
+    let message = message
         .rsplit_once(" dropped=")
-        .map_or(told, |(reason, _)| reason);
-    match told.starts_with("unable to parse '") {
-        true => told.rsplit_once("': ").map_or(told, |(_, reason)| reason),
-        false => told,
+        .map_or(message, |(reason, _)| reason);
+    match message.starts_with("unable to parse '") {
+        true => message
+            .rsplit_once("': ")
+            .map_or(message, |(_, reason)| reason),
+        false => message,
     }
 }
 
@@ -231,16 +242,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_tell_how_many_lines_were_refused_and_why() {
+    fn write_errors_yield_rejected_count_and_reason() {
         let partial = "partial write: field type conflict: dropped=3";
-        assert_eq!(refused_lines(partial), 3);
-        assert_eq!(reason_of(partial), "field type conflict:");
-        let parse = "unable to parse 'a': missing fields\nunable to parse 'b': missing fields";
-        assert_eq!(refused_lines(parse), 2);
-        let one = "partial write: unable to parse 'm v=': missing field value dropped=0";
-        assert_eq!(reason_of(one), "missing field value");
-        assert!(is_partial(partial) && is_partial(parse));
-        assert!(!is_partial(
+        assert_eq!(parse_rejected_count(partial), 3);
+        assert_eq!(extract_reason(partial), "field type conflict:");
+        let parse_errors =
+            "unable to parse 'a': missing fields\nunable to parse 'b': missing fields";
+        assert_eq!(parse_rejected_count(parse_errors), 2);
+        let single_error = "partial write: unable to parse 'm v=': missing field value dropped=0";
+        assert_eq!(extract_reason(single_error), "missing field value");
+        assert!(is_partial_write(partial) && is_partial_write(parse_errors));
+        assert!(!is_partial_write(
             "invalid precision \"sec\" (use n, u, ms, s, m or h)"
         ));
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use client::output::count;
+use client::output::format_count;
 use file_formats::csv::CsvCounts;
 use points::{DecodeOptions, decode};
 use serde::Serialize;
@@ -26,14 +26,14 @@ impl NodeRejections {
             return;
         }
         for table in &decoded.batch.tables {
-            let present = |row: usize| {
+            let count_values = |row: usize| {
                 table
                     .fields
                     .iter()
                     .filter(|field| field.is_present(row))
                     .count() as u64
             };
-            self.values += (0..table.rows()).map(present).sum::<u64>();
+            self.values += (0..table.rows()).map(count_values).sum::<u64>();
         }
     }
 }
@@ -97,19 +97,23 @@ impl fmt::Display for CsvSummary {
         write!(
             f,
             "{} read, {bound}{} stored, {bound}{} stored, {} replaced",
-            count(self.rows, "row"),
-            count(self.points, "point"),
-            count(self.values, "value"),
-            count(self.replaced, "point"),
+            format_count(self.rows, "row"),
+            format_count(self.points, "point"),
+            format_count(self.values, "value"),
+            format_count(self.replaced, "point"),
         )?;
         if self.empty_rows > 0 {
-            write!(f, ", {} without values", count(self.empty_rows, "row"))?;
+            write!(
+                f,
+                ", {} without values",
+                format_count(self.empty_rows, "row")
+            )?;
         }
         if self.missing_values > 0 {
             write!(
                 f,
                 ", {} marked as missing",
-                count(self.missing_values, "cell")
+                format_count(self.missing_values, "cell")
             )?;
         }
         Ok(())
@@ -117,10 +121,14 @@ impl fmt::Display for CsvSummary {
 }
 
 /// What an import of the file would not store.
-pub fn forecast(counts: &CsvCounts) -> Vec<String> {
+pub fn dry_run_warnings(counts: &CsvCounts) -> Vec<String> {
     let invalid = counts.rows.rows - counts.rows.converted_rows - counts.rows.empty_rows;
-    let invalid =
-        (invalid > 0).then(|| format!("{} of the file would be rejected", count(invalid, "row")));
+    let invalid = (invalid > 0).then(|| {
+        format!(
+            "{} of the file would be rejected",
+            format_count(invalid, "row")
+        )
+    });
     invalid
         .into_iter()
         .chain(

@@ -4,7 +4,7 @@ use std::fs;
 
 use divan::Bencher;
 use divan::counter::{BytesCount, ItemsCount};
-use influxdb_files::{FieldType, Options, Shard, Source, Values, open};
+use influxdb_files::{FieldType, FindOptions, InfluxSource, Shard, Values, open};
 use prost::Message;
 use tempfile::TempDir;
 
@@ -23,10 +23,10 @@ const SERIES: usize = 200;
 const FIELDS: usize = 10;
 const ROWS: usize = 10_000;
 /// How many values InfluxDB puts into a block.
-const BLOCK: usize = 1_000;
+const BLOCK_VALUES: usize = 1_000;
 
 #[derive(Debug, Clone, Copy)]
-enum Kind {
+enum ValuePattern {
     /// Numbers that go up and down a little.
     Integers,
     /// Counters that seldom stand still.
@@ -37,31 +37,36 @@ enum Kind {
     Noise,
 }
 
-const KINDS: [Kind; 4] = [Kind::Integers, Kind::Counters, Kind::Floats, Kind::Noise];
+const PATTERNS: [ValuePattern; 4] = [
+    ValuePattern::Integers,
+    ValuePattern::Counters,
+    ValuePattern::Floats,
+    ValuePattern::Noise,
+];
 
 fn main() {
     divan::main();
 }
 
-#[divan::bench(args = KINDS, sample_count = 10)]
-fn read(bencher: Bencher, kind: Kind) {
+#[divan::bench(args = PATTERNS, sample_count = 10)]
+fn read(bencher: Bencher, pattern: ValuePattern) {
     let directory = TempDir::with_prefix("influxdb-files-").expect("a directory");
-    let shard = shard(&directory, kind);
+    let shard = create_shard(&directory, pattern);
     bencher
         .counter(ItemsCount::new(SERIES * FIELDS * ROWS))
         .counter(BytesCount::new(shard.bytes))
         .bench_local(|| {
-            let pieces = shard.read().expect("a shard");
-            let rows = pieces.map(|piece| piece.expect("rows").times.len());
+            let batches = shard.read().expect("a shard");
+            let rows = batches.map(|batch| batch.expect("rows").times.len());
             assert_eq!(rows.sum::<usize>(), SERIES * ROWS);
         });
 }
 
 /// Makes an InfluxDB with one shard, which has a row every ten seconds.
-fn shard(directory: &TempDir, kind: Kind) -> Shard {
+fn create_shard(directory: &TempDir, pattern: ValuePattern) -> Shard {
     let path = |name: &str| directory.path().join(name);
-    let shards = path("data/db/autogen/1");
-    for directory in [&path("meta"), &path("wal/db/autogen/1"), &shards] {
+    let shard_dir = path("data/db/autogen/1");
+    for directory in [&path("meta"), &path("wal/db/autogen/1"), &shard_dir] {
         fs::create_dir_all(directory).expect("a directory");
     }
     let group = protobuf::ShardGroupInfo {
@@ -98,43 +103,54 @@ fn shard(directory: &TempDir, kind: Kind) -> Shard {
             format!("cpu,host=host_{host:03},region=eu-west-1#!~#usage_{field}")
         })
         .collect();
-    let mut random = 1;
+    let mut rng_state = 1;
     let mut blocks: Vec<encode::Block<'_>> = Vec::new();
     for key in &keys {
-        let parts = times.chunks(BLOCK);
-        blocks.extend(parts.map(|times| (key.as_str(), times, values(kind, &mut random))));
+        let chunks = times.chunks(BLOCK_VALUES);
+        blocks.extend(chunks.map(|times| {
+            (
+                key.as_str(),
+                times,
+                generate_values(pattern, &mut rng_state),
+            )
+        }));
     }
-    let file = shards.join("000000001-000000001.tsm");
+    let file = shard_dir.join("000000001-000000001.tsm");
     fs::write(file, encode::tsm(&blocks)).expect("a TSM file");
-    let source = Source::find(directory.path(), &Options::default()).expect("an InfluxDB");
+    let source =
+        InfluxSource::find(directory.path(), &FindOptions::default()).expect("an InfluxDB");
     let mut shards = open(&source).expect("a dataset").shards;
     shards.pop().expect("a shard")
 }
 
 /// The values of a block, from a generator that always gives the same.
-fn values(kind: Kind, random: &mut u64) -> Values {
+fn generate_values(pattern: ValuePattern, rng_state: &mut u64) -> Values {
     let mut next = || {
-        *random = random
+        *rng_state = rng_state
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1);
-        (*random >> 33) as i64
+        (*rng_state >> 33) as i64
     };
     let mut value = 500;
     let mut walk = |step: i64| {
         value = (value + next() % (2 * step + 1) - step).clamp(0, 1_000);
         value
     };
-    match kind {
-        Kind::Integers => Values::Integer((0..BLOCK).map(|_| walk(5)).collect()),
-        Kind::Counters => {
+    match pattern {
+        ValuePattern::Integers => Values::Integer((0..BLOCK_VALUES).map(|_| walk(5)).collect()),
+        ValuePattern::Counters => {
             let mut sum = 0;
-            let counts = (0..BLOCK).map(|_| {
+            let counts = (0..BLOCK_VALUES).map(|_| {
                 sum += next() % 10_000;
                 sum
             });
             Values::Integer(counts.collect())
         }
-        Kind::Floats => Values::Float((0..BLOCK).map(|_| walk(5) as f64 / 10.0).collect()),
-        Kind::Noise => Values::Float((0..BLOCK).map(|_| next() as f64 / 7.0).collect()),
+        ValuePattern::Floats => {
+            Values::Float((0..BLOCK_VALUES).map(|_| walk(5) as f64 / 10.0).collect())
+        }
+        ValuePattern::Noise => {
+            Values::Float((0..BLOCK_VALUES).map(|_| next() as f64 / 7.0).collect())
+        }
     }
 }

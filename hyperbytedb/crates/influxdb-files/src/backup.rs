@@ -4,7 +4,7 @@
 //! `-since`, `-start`, `-end` and `-skip-errors` have left out must be inferred:
 //!
 //! - A backup has an archive for each shard that the server has open, even an empty one. A retention policy that no
-//!   backup reaches ([`Scope`]) is left out, with a warning.
+//!   backup reaches ([`BackupScope`]) is left out, with a warning.
 //! - In any other policy, a shard without an archive was never written to ([`crate::precreation`]) or is missing.
 //! - [`base`] finds the shards whose oldest archive may be only a part of them.
 //! - [`chain`] applies the later archives of a shard to the oldest.
@@ -20,25 +20,25 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs;
 use std::path::Path;
 
-pub(crate) use chain::Chain;
+pub(crate) use chain::ArchiveChain;
 
-use crate::precreation::{Evidence, was_never_written};
-use crate::schema::{KnownShard, MetaDb};
-use crate::shard::Place;
-use crate::{Error, History, Shard, Unread, Why};
-use archive::{Archive, Head};
+use crate::precreation::{PolicyActivity, was_never_written};
+use crate::schema::{MetaDb, ShardMeta};
+use crate::shard::ShardLocation;
+use crate::{Dataset, Error, Shard, UnreadPath, UnreadReason};
+use archive::{ArchiveHead, ShardArchive};
 
-const SEVERAL_BACKUPS: &str = "the directory contains several backups, which are applied in order; they do not record removed files, so points deleted in between may reappear, and a gap in the sequence may go unnoticed: use one full backup or the data directory for the final run";
+const MULTIPLE_BACKUPS_WARNING: &str = "the directory contains several backups, which are applied in order; they do not record removed files, so points deleted in between may reappear, and a gap in the sequence may go unnoticed: use one full backup or the data directory for the final run";
 
 /// What a directory of backups holds, in either format.
 #[derive(Debug)]
-struct Contents {
+struct BackupContents {
     /// From the newest backup.
     meta: MetaDb,
     meta_taken_at: i64,
     /// By shard ID, which no two databases share. The newest one comes last.
-    archives: HashMap<u64, Vec<Archive>>,
-    unread: Vec<Unread>,
+    archives: HashMap<u64, Vec<ShardArchive>>,
+    unread: Vec<UnreadPath>,
     warnings: Vec<String>,
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn is_backup(path: &Path) -> Result<bool, Error> {
 }
 
 /// Reads the schema and finds the shards of a backup.
-pub(crate) fn open(path: &Path, scratch: &Path) -> Result<History, Error> {
+pub(crate) fn open(path: &Path, scratch_dir: &Path) -> Result<Dataset, Error> {
     let names = file_names(path)?;
     let mut contents = if portable::has_manifest(&names) {
         portable::open(path, &names)?
@@ -59,13 +59,13 @@ pub(crate) fn open(path: &Path, scratch: &Path) -> Result<History, Error> {
     contents.discard_dropped_shards();
     let archives = contents.archives.values();
     if archives.clone().any(|archives| archives.len() > 1) {
-        contents.warnings.push(SEVERAL_BACKUPS.to_string());
+        contents.warnings.push(MULTIPLE_BACKUPS_WARNING.to_string());
     }
     let newest = archives.filter_map(|archives| Some(archives.last()?.taken_at));
     let taken_at = newest.fold(contents.meta_taken_at, i64::min);
-    let (shards, incomplete) = contents.list_shards(path, scratch);
+    let (shards, incomplete) = contents.list_shards(path, scratch_dir);
     contents.unread.sort_by(|a, b| a.path.cmp(&b.path));
-    Ok(History {
+    Ok(Dataset {
         schema: contents.meta.schema,
         shards,
         unread: contents.unread,
@@ -75,7 +75,7 @@ pub(crate) fn open(path: &Path, scratch: &Path) -> Result<History, Error> {
     })
 }
 
-impl Contents {
+impl BackupContents {
     /// Moves the archives of shards that are not live to `unread`.
     fn discard_dropped_shards(&mut self) {
         let shards = self.meta.shards.iter();
@@ -84,15 +84,16 @@ impl Contents {
         self.archives.retain(|id, archives| {
             // A backup takes `meta.db` first, and then the shards that are in it by then.
             let is_newer = *id > self.meta.max_shard_id
-                || archives.iter().any(|archive| archive.is_with_newest_meta);
-            let why = match deleted.get(id) {
+                || archives.iter().any(|archive| archive.is_from_newest_backup);
+            let reason = match deleted.get(id) {
                 Some(false) => return true,
-                Some(true) => Why::Expired,
-                None if is_newer => Why::NewerThanMeta,
-                None => Why::Unknown,
+                Some(true) => UnreadReason::Expired,
+                None if is_newer => UnreadReason::NewerThanMeta,
+                None => UnreadReason::NotInMeta,
             };
             let paths = archives.drain(..).map(|archive| archive.path);
-            self.unread.extend(paths.map(|path| Unread { path, why }));
+            self.unread
+                .extend(paths.map(|path| UnreadPath { path, reason }));
             false
         });
     }
@@ -101,47 +102,47 @@ impl Contents {
     fn list_shards(
         &mut self,
         path: &Path,
-        scratch: &Path,
+        scratch_dir: &Path,
     ) -> (Vec<Shard>, HashSet<(String, String)>) {
         let live = self.meta.shards.iter().filter(|shard| !shard.is_deleted);
-        let live: Vec<&KnownShard> = live.collect();
-        let scope = Scope::infer(&live, &self.archives);
-        let doubts = base::assess(&live, &self.archives);
+        let live: Vec<&ShardMeta> = live.collect();
+        let scope = BackupScope::infer(&live, &self.archives);
+        let assessment = base::assess(&live, &self.archives);
         let (mut shards, mut incomplete) = (Vec::new(), HashSet::new());
-        let mut left_out = BTreeSet::new();
+        let mut omitted = BTreeSet::new();
         for policy in live.chunk_by(|a, b| a.policy_key() == b.policy_key()) {
             let ids = policy.iter().map(|shard| shard.id);
-            let evidence = Evidence {
+            let activity = PolicyActivity {
                 meta_changed_at: self.meta_taken_at,
                 shards_changed_at: self.meta_taken_at,
                 last_written_id: ids.filter(|id| self.archives.contains_key(id)).max(),
             };
             for shard in policy {
-                let mut is_complete = !doubts.partial.contains(&shard.id);
-                let (bytes, place) = match self.archives.remove(&shard.id) {
+                let mut is_complete = !assessment.partial.contains(&shard.id);
+                let (bytes, location) = match self.archives.remove(&shard.id) {
                     Some(archives) => {
-                        let lacks_base = doubts.lacks_base.contains(&shard.id);
-                        archived(archives, lacks_base, scratch)
+                        let lacks_base = assessment.lacks_base.contains(&shard.id);
+                        locate_archives(archives, lacks_base, scratch_dir)
                     }
                     None if !scope.includes(shard) => {
-                        left_out.insert(format!("{:?}.{:?}", shard.database, shard.policy));
+                        omitted.insert(format!("{:?}.{:?}", shard.database, shard.policy));
                         incomplete.insert((shard.database.clone(), shard.policy.clone()));
                         continue;
                     }
-                    None if was_never_written(shard, evidence) => (0, Place::NeverWritten),
+                    None if was_never_written(shard, activity) => (0, ShardLocation::NeverWritten),
                     None => {
                         is_complete = false;
-                        (0, Place::Missing(path.to_path_buf()))
+                        (0, ShardLocation::Missing(path.to_path_buf()))
                     }
                 };
                 if !is_complete {
                     incomplete.insert((shard.database.clone(), shard.policy.clone()));
                 }
-                shards.push(Shard::new(shard, bytes, place));
+                shards.push(Shard::new(shard, bytes, location));
             }
         }
-        if !left_out.is_empty() {
-            let names = Vec::from_iter(left_out).join(", ");
+        if !omitted.is_empty() {
+            let names = Vec::from_iter(omitted).join(", ");
             self.warnings.push(format!(
                 "the backup has no shards of {names}: `influxd backup -portable` without -database, -retention and -shard backs up all shards"
             ));
@@ -151,13 +152,19 @@ impl Contents {
 }
 
 /// The size and the location of a shard that has archives.
-fn archived(archives: Vec<Archive>, lacks_base: bool, scratch: &Path) -> (u64, Place) {
-    let is_empty = archives.iter().all(|archive| archive.head == Head::Empty);
+fn locate_archives(
+    archives: Vec<ShardArchive>,
+    lacks_base: bool,
+    scratch_dir: &Path,
+) -> (u64, ShardLocation) {
+    let is_empty = archives
+        .iter()
+        .all(|archive| archive.head == ArchiveHead::Empty);
     match archives.first() {
-        Some(first) if lacks_base && is_empty => (0, Place::Missing(first.path.clone())),
+        Some(first) if lacks_base && is_empty => (0, ShardLocation::Missing(first.path.clone())),
         _ => {
-            let chain = Chain::new(archives, lacks_base, scratch);
-            (chain.bytes(), Place::Archives(chain))
+            let chain = ArchiveChain::new(archives, lacks_base, scratch_dir);
+            (chain.bytes(), ShardLocation::Archives(chain))
         }
     }
 }
@@ -165,25 +172,25 @@ fn archived(archives: Vec<Archive>, lacks_base: bool, scratch: &Path) -> (u64, P
 /// What the backups cover, as far as their archives show. One that spans databases was not restricted, and one
 /// that spans retention policies was at most restricted to their database.
 #[derive(Debug, Default)]
-struct Scope<'a> {
-    is_everything: bool,
+struct BackupScope<'a> {
+    is_unrestricted: bool,
     databases: HashSet<&'a str>,
     policies: HashSet<(&'a str, &'a str)>,
 }
 
-impl<'a> Scope<'a> {
-    fn infer(shards: &[&'a KnownShard], archives: &HashMap<u64, Vec<Archive>>) -> Self {
+impl<'a> BackupScope<'a> {
+    fn infer(shards: &[&'a ShardMeta], archives: &HashMap<u64, Vec<ShardArchive>>) -> Self {
         let mut scope = Self::default();
         let mut first_of_backup = HashMap::new();
         for shard in shards {
             for archive in archives.get(&shard.id).into_iter().flatten() {
                 let (database, policy) = shard.policy_key();
                 let first = *first_of_backup
-                    .entry(&archive.backup)
+                    .entry(&archive.backup_key)
                     .or_insert((database, policy));
                 scope.policies.insert((database, policy));
                 if first.0 != database {
-                    scope.is_everything = true;
+                    scope.is_unrestricted = true;
                 } else if first.1 != policy {
                     scope.databases.insert(database);
                 }
@@ -192,8 +199,8 @@ impl<'a> Scope<'a> {
         scope
     }
 
-    fn includes(&self, shard: &KnownShard) -> bool {
-        self.is_everything
+    fn includes(&self, shard: &ShardMeta) -> bool {
+        self.is_unrestricted
             || self.databases.contains(shard.database.as_str())
             || self.policies.contains(&shard.policy_key())
     }

@@ -2,17 +2,17 @@
 
 use std::ops::Range;
 
-use crate::codec::{MOST_VALUES, boolean, float, integer, string, take_varint, time};
-use crate::{FieldType, Reason, Values};
+use crate::codec::{MAX_BLOCK_VALUES, boolean, float, integer, string, take_varint, time};
+use crate::{CorruptionKind, FieldType, Values};
 
 /// Sorted, unique timestamps, with a value for each.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Points {
+pub(crate) struct FieldPoints {
     pub times: Vec<i64>,
     pub values: Values,
 }
 
-impl Points {
+impl FieldPoints {
     pub fn new(field_type: FieldType) -> Self {
         Self {
             times: Vec::new(),
@@ -26,30 +26,35 @@ impl Points {
     }
 
     /// Replaces the points by those of a block. Returns how many strings were not UTF-8.
-    pub fn decode(&mut self, block: &[u8], buffer: &mut Vec<u8>) -> Result<usize, Reason> {
-        let (field_type, mut rest) = block.split_first().ok_or(Reason::Short)?;
+    pub fn decode(&mut self, block: &[u8], buffer: &mut Vec<u8>) -> Result<usize, CorruptionKind> {
+        let (field_type, mut rest) = block.split_first().ok_or(CorruptionKind::Truncated)?;
         if usize::from(*field_type) != self.values.field_type() as usize {
-            return Err(Reason::Type);
+            return Err(CorruptionKind::TypeMismatch);
         }
-        let length = usize::try_from(take_varint(&mut rest)?).map_err(|_| Reason::Short)?;
-        let (times, values) = rest.split_at_checked(length).ok_or(Reason::Short)?;
+        let length =
+            usize::try_from(take_varint(&mut rest)?).map_err(|_| CorruptionKind::Truncated)?;
+        let (times, values) = rest
+            .split_at_checked(length)
+            .ok_or(CorruptionKind::Truncated)?;
         time::decode(times, &mut self.times)?;
         let count = self.times.len();
-        let mut changed = 0;
+        let mut invalid_count = 0;
         match &mut self.values {
-            Values::Float(own) => float::decode(values, count, own)?,
-            Values::Integer(own) => integer::decode(values, count, own)?,
-            Values::Boolean(own) => boolean::decode(values, count, own)?,
-            Values::String(own) => changed = string::decode(values, count, buffer, own)?,
-            Values::Unsigned(own) => {
+            Values::Float(output) => float::decode(values, count, output)?,
+            Values::Integer(output) => integer::decode(values, count, output)?,
+            Values::Boolean(output) => boolean::decode(values, count, output)?,
+            Values::String(output) => {
+                invalid_count = string::decode(values, count, buffer, output)?
+            }
+            Values::Unsigned(output) => {
                 let mut signed = Vec::new();
                 integer::decode(values, count, &mut signed)?;
-                own.clear();
-                own.extend(signed.into_iter().map(|value| value as u64));
+                output.clear();
+                output.extend(signed.into_iter().map(|value| value as u64));
             }
         }
         self.sort();
-        Ok(changed)
+        Ok(invalid_count)
     }
 
     pub fn append(&mut self, other: &Self, range: Range<usize>) {
@@ -59,7 +64,8 @@ impl Points {
 
     /// Whether there may be no room for the points of another block.
     pub fn is_full(&self) -> bool {
-        self.times.len() > MOST_VALUES || self.values.text_size() > string::MOST_BYTES / 2
+        self.times.len() > MAX_BLOCK_VALUES
+            || self.values.string_bytes() > string::MAX_BLOCK_BYTES / 2
     }
 
     /// Sorts the points by time. For duplicate timestamps the last one wins.
@@ -69,10 +75,10 @@ impl Points {
         }
         let mut rows: Vec<usize> = (0..self.times.len()).collect();
         rows.sort_by_key(|row| self.times[*row]);
-        let all = std::mem::replace(self, Self::new(self.values.field_type()));
-        for same_time in rows.chunk_by(|a, b| all.times[*a] == all.times[*b]) {
+        let unsorted = std::mem::replace(self, Self::new(self.values.field_type()));
+        for same_time in rows.chunk_by(|a, b| unsorted.times[*a] == unsorted.times[*b]) {
             let last = same_time[same_time.len() - 1];
-            self.append(&all, last..last + 1);
+            self.append(&unsorted, last..last + 1);
         }
     }
 
@@ -84,17 +90,17 @@ impl Points {
         if !ranges.iter().any(|(min, max)| min <= last && max >= first) {
             return;
         }
-        let all = std::mem::replace(self, Self::new(self.values.field_type()));
+        let original = std::mem::replace(self, Self::new(self.values.field_type()));
         let mut next = 0;
         for (min, max) in ranges {
-            let start = all.times.partition_point(|time| time < min);
+            let start = original.times.partition_point(|time| time < min);
             if next < start {
-                self.append(&all, next..start);
+                self.append(&original, next..start);
             }
-            let end = all.times.partition_point(|time| time <= max);
+            let end = original.times.partition_point(|time| time <= max);
             next = next.max(start).max(end);
         }
-        self.append(&all, next..all.times.len());
+        self.append(&original, next..original.times.len());
     }
 }
 
@@ -103,15 +109,15 @@ mod tests {
     use super::*;
     use crate::encode;
 
-    fn points(times: &[i64], values: &[i64]) -> Points {
-        Points {
+    fn points(times: &[i64], values: &[i64]) -> FieldPoints {
+        FieldPoints {
             times: times.to_vec(),
             values: Values::Integer(values.to_vec()),
         }
     }
 
     #[test]
-    fn a_block_of_each_type_is_decoded() {
+    fn blocks_of_all_types_round_trip() {
         let mut strings = Values::new(FieldType::String);
         strings.append_missing(3);
         let columns = [
@@ -123,30 +129,33 @@ mod tests {
         ];
         for values in columns {
             let block = encode::block(&[1, 2, 4], &values);
-            let mut decoded = Points::new(values.field_type());
+            let mut decoded = FieldPoints::new(values.field_type());
             assert_eq!(decoded.decode(&block, &mut Vec::new()), Ok(0));
             assert_eq!((decoded.times, decoded.values), (vec![1, 2, 4], values));
         }
     }
 
     #[test]
-    fn a_block_of_another_type_is_refused() {
+    fn decode_rejects_wrong_field_type() {
         let block = encode::block(&[1], &Values::Integer(vec![1]));
-        let mut decoded = Points::new(FieldType::Float);
-        assert_eq!(decoded.decode(&block, &mut Vec::new()), Err(Reason::Type));
+        let mut decoded = FieldPoints::new(FieldType::Float);
+        assert_eq!(
+            decoded.decode(&block, &mut Vec::new()),
+            Err(CorruptionKind::TypeMismatch)
+        );
     }
 
     #[test]
-    fn of_one_time_the_last_value_stays() {
+    fn sort_keeps_last_duplicate_timestamp() {
         let mut unordered = points(&[5, 1, 5, 3, 1], &[0, 1, 2, 3, 4]);
         unordered.sort();
         assert_eq!(unordered, points(&[1, 3, 5], &[4, 3, 2]));
     }
 
     #[test]
-    fn both_ends_of_a_range_are_deleted() {
-        let mut all = points(&[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5]);
-        all.delete(&[(i64::MIN, 0), (2, 3), (3, 3), (5, i64::MAX), (6, 2)]);
-        assert_eq!(all, points(&[1, 4], &[1, 4]));
+    fn delete_includes_both_range_ends() {
+        let mut remaining = points(&[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5]);
+        remaining.delete(&[(i64::MIN, 0), (2, 3), (3, 3), (5, i64::MAX), (6, 2)]);
+        assert_eq!(remaining, points(&[1, 4], &[1, 4]));
     }
 }

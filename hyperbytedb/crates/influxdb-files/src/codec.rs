@@ -8,55 +8,55 @@ mod simple8b;
 pub(crate) mod string;
 pub(crate) mod time;
 
-use crate::Reason;
+use crate::CorruptionKind;
 
 /// The maximum number of values in a block. InfluxDB writes 1,000, or 10,000 when it compacts aggressively.
-pub(crate) const MOST_VALUES: usize = 1 << 20;
+pub(crate) const MAX_BLOCK_VALUES: usize = 1 << 20;
 
 /// How times and integers are encoded, in the high half of the first byte.
 const RAW: u8 = 0;
 const PACKED: u8 = 1;
-const REPEATED: u8 = 2;
+const RUN_LENGTH: u8 = 2;
 
 /// Splits off the first byte, which says how the rest is encoded.
-fn split(bytes: &[u8]) -> Result<(u8, &[u8]), Reason> {
-    let (first, rest) = bytes.split_first().ok_or(Reason::Short)?;
+fn split_header(bytes: &[u8]) -> Result<(u8, &[u8]), CorruptionKind> {
+    let (first, rest) = bytes.split_first().ok_or(CorruptionKind::Truncated)?;
     Ok((*first, rest))
 }
 
 /// The data after the first byte of floats, booleans and strings, which have one encoding each.
-fn only_encoding(bytes: &[u8]) -> Result<&[u8], Reason> {
-    match split(bytes)? {
+fn strip_header(bytes: &[u8]) -> Result<&[u8], CorruptionKind> {
+    match split_header(bytes)? {
         (first, rest) if first >> 4 == 1 => Ok(rest),
-        _ => Err(Reason::Encoding),
+        _ => Err(CorruptionKind::InvalidEncoding),
     }
 }
 
 /// Takes eight bytes from the front.
-fn take_word(bytes: &mut &[u8]) -> Result<u64, Reason> {
-    let (word, rest) = bytes.split_first_chunk().ok_or(Reason::Short)?;
+fn take_word(bytes: &mut &[u8]) -> Result<u64, CorruptionKind> {
+    let (word, rest) = bytes.split_first_chunk().ok_or(CorruptionKind::Truncated)?;
     *bytes = rest;
     Ok(u64::from_be_bytes(*word))
 }
 
 /// Takes a number of variable length from the front, as Go's `binary.Uvarint` reads it.
-pub(crate) fn take_varint(bytes: &mut &[u8]) -> Result<u64, Reason> {
+pub(crate) fn take_varint(bytes: &mut &[u8]) -> Result<u64, CorruptionKind> {
     // Ten bytes hold any number, so with that many the only fault is an overflow.
     let is_short = bytes.len() < 10;
     prost::encoding::decode_varint(bytes).map_err(|_| {
         if is_short {
-            Reason::Short
+            CorruptionKind::Truncated
         } else {
-            Reason::Encoding
+            CorruptionKind::InvalidEncoding
         }
     })
 }
 
 /// The words of eight bytes in `bytes`.
-fn words(bytes: &[u8]) -> Result<impl ExactSizeIterator<Item = u64>, Reason> {
+fn words(bytes: &[u8]) -> Result<impl ExactSizeIterator<Item = u64>, CorruptionKind> {
     let (words, rest) = bytes.as_chunks::<8>();
     if !rest.is_empty() {
-        return Err(Reason::Short);
+        return Err(CorruptionKind::Truncated);
     }
     Ok(words.iter().map(|word| u64::from_be_bytes(*word)))
 }
@@ -71,20 +71,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_of_variable_length_are_read_as_go_reads_them() {
+    fn take_varint_matches_go_uvarint() {
         let read = |mut bytes: &[u8]| take_varint(&mut bytes).map(|value| (value, bytes.len()));
         assert_eq!(read(&[0x7f, 1]), Ok((127, 1)));
         assert_eq!(read(&[0xac, 0x02]), Ok((300, 0)));
-        assert_eq!(read(&[0xff; 9]), Err(Reason::Short));
-        let mut most = [0xff; 10];
-        most[9] = 1;
-        assert_eq!(read(&most), Ok((u64::MAX, 0)));
-        most[9] = 2;
-        assert_eq!(read(&most), Err(Reason::Encoding));
+        assert_eq!(read(&[0xff; 9]), Err(CorruptionKind::Truncated));
+        let mut max_varint = [0xff; 10];
+        max_varint[9] = 1;
+        assert_eq!(read(&max_varint), Ok((u64::MAX, 0)));
+        max_varint[9] = 2;
+        assert_eq!(read(&max_varint), Err(CorruptionKind::InvalidEncoding));
     }
 
     #[test]
-    fn signs_are_in_the_lowest_bit() {
+    fn zigzag_decodes_sign_from_lowest_bit() {
         assert_eq!([0, 1, 2, 3].map(zigzag), [0, -1, 1, -2]);
         assert_eq!(zigzag(u64::MAX), i64::MIN);
         assert_eq!(zigzag(u64::MAX - 1), i64::MAX);

@@ -8,21 +8,21 @@ use std::fs::{self, File};
 use std::io::{BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use crate::files::Files;
-use crate::history::{damaged, modified_at, read};
-use crate::log::{Log, LogReader};
-use crate::precreation::{Evidence, was_never_written};
-use crate::schema::{self, KnownShard, MetaDb};
-use crate::shard::Place;
+use crate::dataset::{metadata_corrupt, modified_at, read};
+use crate::files::ShardFiles;
+use crate::precreation::{PolicyActivity, was_never_written};
+use crate::schema::{self, MetaDb, ShardMeta};
+use crate::shard::ShardLocation;
 use crate::source::metadata;
 use crate::tombstones::Tombstones;
 use crate::tsm::{TsmFile, TsmId};
-use crate::{Damage, Error, History, Reason, Shard, Unread, Why};
+use crate::wal::{ShardWal, WalReader};
+use crate::{Corruption, CorruptionKind, Dataset, Error, Shard, UnreadPath, UnreadReason};
 
 /// Reads the schema and finds the shards, and any other directories next to them.
-pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<History, Error> {
+pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<Dataset, Error> {
     let meta_path = meta.join("meta.db");
-    let meta_db = schema::read(&read(&meta_path)?).map_err(damaged(&meta_path))?;
+    let meta_db = schema::read(&read(&meta_path)?).map_err(metadata_corrupt(&meta_path))?;
     let meta_file = fs::metadata(&meta_path).map_err(Error::read(&meta_path))?;
     for path in [data, wal] {
         // InfluxDB creates the WAL directory with the first shard.
@@ -38,9 +38,9 @@ pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<History, Erro
     {
         shards.extend(find_shards(policy, [data, wal], modified_at(&meta_file))?);
     }
-    let mut unread = Vec::from_iter(meta_db.unknown_parts(&meta_path));
+    let mut unread = Vec::from_iter(meta_db.report_unknown_fields(&meta_path));
     unread.extend(find_unread(data, &meta_db)?);
-    Ok(History {
+    Ok(Dataset {
         schema: meta_db.schema,
         shards,
         unread,
@@ -70,11 +70,11 @@ fn warnings(meta: &Path, data: &Path, wal: &Path) -> Vec<String> {
 
 /// The live ones among the shards of a retention policy. `roots` are the data and the WAL directory.
 fn find_shards(
-    policy: &[KnownShard],
+    policy: &[ShardMeta],
     roots: [&Path; 2],
     meta_changed_at: i64,
 ) -> Result<Vec<Shard>, Error> {
-    let directories = |shard: &KnownShard| roots.map(|root| root.join(shard.directory()));
+    let directories = |shard: &ShardMeta| roots.map(|root| root.join(shard.directory()));
     let mut written = HashSet::new();
     let mut shards_changed_at = i64::MIN;
     for shard in policy {
@@ -90,7 +90,7 @@ fn find_shards(
         let changed_at = metadata(&parent)?.map_or(i64::MAX, |parent| modified_at(&parent));
         shards_changed_at = shards_changed_at.max(changed_at);
     }
-    let evidence = Evidence {
+    let evidence = PolicyActivity {
         meta_changed_at,
         shards_changed_at,
         last_written_id: written.iter().max().copied(),
@@ -98,44 +98,50 @@ fn find_shards(
     let mut shards = Vec::new();
     for shard in policy.iter().filter(|shard| !shard.is_deleted) {
         let [data, wal] = directories(shard);
-        let files = [list(&data)?, list(&wal)?].concat();
-        let files = files.iter().filter(|file| file.is("tsm") || file.is("wal"));
-        let place = if written.contains(&shard.id) {
-            Place::Directories { data, wal }
+        let files = [list_directory(&data)?, list_directory(&wal)?].concat();
+        let files = files
+            .iter()
+            .filter(|file| file.has_extension("tsm") || file.has_extension("wal"));
+        let location = if written.contains(&shard.id) {
+            ShardLocation::Directories { data, wal }
         } else if was_never_written(shard, evidence) {
-            Place::NeverWritten
+            ShardLocation::NeverWritten
         } else {
-            Place::Missing(data)
+            ShardLocation::Missing(data)
         };
-        shards.push(Shard::new(shard, files.map(|file| file.bytes).sum(), place));
+        shards.push(Shard::new(
+            shard,
+            files.map(|file| file.bytes).sum(),
+            location,
+        ));
     }
     Ok(shards)
 }
 
 /// Directories of shards that are not live in `meta.db`.
-fn find_unread(data: &Path, meta: &MetaDb) -> Result<Vec<Unread>, Error> {
-    let known = meta
+fn find_unread(data: &Path, meta: &MetaDb) -> Result<Vec<UnreadPath>, Error> {
+    let shard_paths = meta
         .shards
         .iter()
         .map(|shard| (data.join(shard.directory()), shard.is_deleted));
-    let deleted: HashMap<PathBuf, bool> = known.collect();
+    let deleted: HashMap<PathBuf, bool> = shard_paths.collect();
     let mut unread = Vec::new();
-    for database in list(data)? {
-        for policy in list(&database.path)? {
+    for database in list_directory(data)? {
+        for policy in list_directory(&database.path)? {
             // Not a policy, but the numbers of series.
             if policy.path.ends_with("_series") {
                 continue;
             }
-            for Entry { path, .. } in list(&policy.path)? {
+            for FileInfo { path, .. } in list_directory(&policy.path)? {
                 let name = path.file_name().and_then(|name| name.to_str());
                 let id = name.and_then(|name| name.parse::<u64>().ok());
-                let why = match (id, deleted.get(&path)) {
+                let reason = match (id, deleted.get(&path)) {
                     (None, _) | (_, Some(false)) => continue,
-                    (_, Some(true)) => Why::Expired,
-                    (Some(id), None) if id > meta.max_shard_id => Why::NewerThanMeta,
-                    (Some(_), None) => Why::Unknown,
+                    (_, Some(true)) => UnreadReason::Expired,
+                    (Some(id), None) if id > meta.max_shard_id => UnreadReason::NewerThanMeta,
+                    (Some(_), None) => UnreadReason::NotInMeta,
                 };
-                unread.push(Unread { path, why });
+                unread.push(UnreadPath { path, reason });
             }
         }
     }
@@ -144,100 +150,130 @@ fn find_unread(data: &Path, meta: &MetaDb) -> Result<Vec<Unread>, Error> {
 
 /// Opens the files of a shard. Open files stay readable when InfluxDB removes them, so that it is enough to see that
 /// there are the same ones before and after.
-pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<Files, Error> {
-    let before = (list(data)?, list(wal)?);
-    let mut damages = find_gaps((data, &before.0), (wal, &before.1))?;
+pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
+    let before = (list_directory(data)?, list_directory(wal)?);
+    let mut corruptions = find_gaps((data, &before.0), (wal, &before.1))?;
     let mut files = Vec::new();
-    for entry in before.0.iter().filter(|entry| entry.is("tsm")) {
-        let file = File::open(&entry.path).map_err(vanished(&entry.path))?;
+    for entry in before.0.iter().filter(|entry| entry.has_extension("tsm")) {
+        let file = File::open(&entry.path).map_err(listed_file_error(&entry.path))?;
         let modified = modified_at(&file.metadata().map_err(Error::read(&entry.path))?);
         // Rounded as in a backup.
         let modified =
             u64::try_from(modified).map_or(0, |time| (time + 500_000_000) / 1_000_000_000);
-        let tombstones = read_tombstones(&before.0, &entry.path, &mut damages)?;
+        let tombstones = read_tombstones(&before.0, &entry.path, &mut corruptions)?;
         match TsmFile::new(entry.path.clone(), file, modified, tombstones) {
             Ok(file) => files.push(file),
-            Err(damage) => damages.push(damage),
+            Err(corruption) => corruptions.push(corruption),
         }
     }
     files.sort_by_cached_key(|file| TsmId::parse(&file.path));
-    let log = read_wal(&before.1, &mut damages)?;
+    let shard_wal = read_wal(&before.1, &mut corruptions)?;
     // The WAL may grow meanwhile.
-    let fixed = |entry: &Entry| {
+    let identity = |entry: &FileInfo| {
         (
             entry.path.clone(),
-            entry.bytes * u64::from(!entry.is("wal")),
+            entry.bytes * u64::from(!entry.has_extension("wal")),
         )
     };
     for (path, before) in [(data, &before.0), (wal, &before.1)] {
-        if !before.iter().map(fixed).eq(list(path)?.iter().map(fixed)) {
+        if !before
+            .iter()
+            .map(identity)
+            .eq(list_directory(path)?.iter().map(identity))
+        {
             let path = path.to_path_buf();
-            return Err(Error::Changing { path });
+            return Err(Error::ChangedWhileReading { path });
         }
     }
-    Ok(Files::new(files, log, wal.to_path_buf(), damages))
+    Ok(ShardFiles::new(
+        files,
+        shard_wal,
+        wal.to_path_buf(),
+        corruptions,
+    ))
 }
 
 /// What a shard is known to lack, given its two directories and their entries. InfluxDB creates both whenever it opens a
 /// shard, so a missing one is not an empty one. It is an error if the other has nothing to read either.
-fn find_gaps(data: (&Path, &[Entry]), wal: (&Path, &[Entry])) -> Result<Vec<Damage>, Error> {
-    let is_bad = |entry: &&Entry| entry.path.to_string_lossy().ends_with(".tsm.bad");
-    let quarantined = |entry: &Entry| Damage::of_file(entry.path.clone(), Reason::Quarantined);
-    let mut damages: Vec<Damage> = data.1.iter().filter(is_bad).map(quarantined).collect();
-    let has_points = |entry: &Entry| entry.bytes > 0 && (entry.is("tsm") || entry.is("wal"));
+fn find_gaps(
+    data: (&Path, &[FileInfo]),
+    wal: (&Path, &[FileInfo]),
+) -> Result<Vec<Corruption>, Error> {
+    let is_bad = |entry: &&FileInfo| entry.path.to_string_lossy().ends_with(".tsm.bad");
+    let quarantined =
+        |entry: &FileInfo| Corruption::for_file(entry.path.clone(), CorruptionKind::Quarantined);
+    let mut corruptions: Vec<Corruption> = data.1.iter().filter(is_bad).map(quarantined).collect();
+    let has_points = |entry: &FileInfo| {
+        entry.bytes > 0 && (entry.has_extension("tsm") || entry.has_extension("wal"))
+    };
     let has_points = data.1.iter().chain(wal.1).any(has_points);
-    for (path, reason) in [(data.0, Reason::DataMissing), (wal.0, Reason::WalMissing)] {
+    for (path, reason) in [
+        (data.0, CorruptionKind::DataMissing),
+        (wal.0, CorruptionKind::WalMissing),
+    ] {
         let path = path.to_path_buf();
         match metadata(&path)? {
-            Some(found) if found.is_dir() => {}
-            Some(_) if reason == Reason::DataMissing => return Err(Error::OldFormat { path }),
-            _ if has_points => damages.push(Damage::of_file(path, reason)),
+            Some(metadata) if metadata.is_dir() => {}
+            Some(_) if reason == CorruptionKind::DataMissing => {
+                return Err(Error::OldFormat { path });
+            }
+            _ if has_points => corruptions.push(Corruption::for_file(path, reason)),
             _ => return Err(Error::Missing { path }),
         }
     }
-    Ok(damages)
+    Ok(corruptions)
 }
 
-fn read_wal(entries: &[Entry], damages: &mut Vec<Damage>) -> Result<Log, Error> {
-    let mut log = LogReader::default();
-    let mut segments = entries.iter().filter(|entry| entry.is("wal")).peekable();
+fn read_wal(entries: &[FileInfo], corruptions: &mut Vec<Corruption>) -> Result<ShardWal, Error> {
+    let mut reader = WalReader::default();
+    let mut segments = entries
+        .iter()
+        .filter(|entry| entry.has_extension("wal"))
+        .peekable();
     while let Some(segment) = segments.next() {
-        let bytes = fs::read(&segment.path).map_err(vanished(&segment.path))?;
-        log.segment(&segment.path, &bytes, segments.peek().is_none(), damages);
+        let bytes = fs::read(&segment.path).map_err(listed_file_error(&segment.path))?;
+        reader.read_segment(
+            &segment.path,
+            &bytes,
+            segments.peek().is_none(),
+            corruptions,
+        );
     }
-    Ok(log.finish())
+    Ok(reader.finish())
 }
 
 /// The tombstones of a TSM file.
 fn read_tombstones(
-    files: &[Entry],
+    files: &[FileInfo],
     tsm: &Path,
-    damages: &mut Vec<Damage>,
+    corruptions: &mut Vec<Corruption>,
 ) -> Result<Tombstones, Error> {
     let path = tsm.with_extension("tombstone");
     if !files.iter().any(|file| file.path == path) {
         return Ok(Tombstones::default());
     }
-    let file = File::open(&path).map_err(vanished(&path))?;
+    let file = File::open(&path).map_err(listed_file_error(&path))?;
     let (tombstones, reason) = Tombstones::read(BufReader::new(file));
-    damages.extend(reason.map(|reason| Damage::of_file(path, reason)));
+    corruptions.extend(reason.map(|reason| Corruption::for_file(path, reason)));
     Ok(tombstones)
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Entry {
+struct FileInfo {
     path: PathBuf,
     bytes: u64,
 }
 
-impl Entry {
-    fn is(&self, kind: &str) -> bool {
-        self.path.extension().is_some_and(|own| own == kind)
+impl FileInfo {
+    fn has_extension(&self, extension: &str) -> bool {
+        self.path
+            .extension()
+            .is_some_and(|actual| actual == extension)
     }
 }
 
 /// The content of a directory in the order of names. One that does not exist, or a file, has none.
-fn list(path: &Path) -> Result<Vec<Entry>, Error> {
+fn list_directory(path: &Path) -> Result<Vec<FileInfo>, Error> {
     let entries = match fs::read_dir(path) {
         Ok(entries) => entries,
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
@@ -250,7 +286,7 @@ fn list(path: &Path) -> Result<Vec<Entry>, Error> {
         let entry = entry.map_err(Error::read(path))?;
         let path = entry.path();
         match entry.metadata() {
-            Ok(metadata) => files.push(Entry {
+            Ok(metadata) => files.push(FileInfo {
                 path,
                 bytes: metadata.len(),
             }),
@@ -263,10 +299,10 @@ fn list(path: &Path) -> Result<Vec<Entry>, Error> {
 }
 
 /// Maps an I/O error for a file that was listed a moment ago.
-fn vanished(path: &Path) -> impl FnOnce(std::io::Error) -> Error {
+fn listed_file_error(path: &Path) -> impl FnOnce(std::io::Error) -> Error {
     let path = path.to_path_buf();
     move |error| match error.kind() {
-        ErrorKind::NotFound => Error::Changing { path },
+        ErrorKind::NotFound => Error::ChangedWhileReading { path },
         _ => Error::read(&path)(error),
     }
 }

@@ -16,17 +16,17 @@ fn zigzag(value: i64) -> u64 {
 }
 
 /// The differences between numbers, the first from zero.
-fn differences(values: &[i64]) -> Vec<i64> {
-    let before = std::iter::once(&0).chain(values);
-    let pairs = values.iter().zip(before);
+fn deltas(values: &[i64]) -> Vec<i64> {
+    let previous = std::iter::once(&0).chain(values);
+    let pairs = values.iter().zip(previous);
     pairs
-        .map(|(value, before)| value.wrapping_sub(*before))
+        .map(|(value, previous)| value.wrapping_sub(*previous))
         .collect()
 }
 
 /// Packs numbers below 2^60.
 pub fn simple8b(mut numbers: &[u64]) -> Vec<u8> {
-    const FORMS: [(usize, u32); 14] = [
+    const SELECTORS: [(usize, u32); 14] = [
         (60, 1),
         (30, 2),
         (20, 3),
@@ -54,11 +54,11 @@ pub fn simple8b(mut numbers: &[u64]) -> Vec<u8> {
         } else if ones >= 120 {
             (1 << 60, 120)
         } else {
-            let form = FORMS.iter().position(fits).expect("numbers below 2^60");
-            let (count, bits) = FORMS[form];
-            let place = |(index, number): (usize, &u64)| number << (index as u32 * bits);
-            let word: u64 = numbers[..count].iter().enumerate().map(place).sum();
-            ((form as u64 + 2) << 60 | word, count)
+            let selector = SELECTORS.iter().position(fits).expect("numbers below 2^60");
+            let (count, bits) = SELECTORS[selector];
+            let shift = |(index, number): (usize, &u64)| number << (index as u32 * bits);
+            let word: u64 = numbers[..count].iter().enumerate().map(shift).sum();
+            ((selector as u64 + 2) << 60 | word, count)
         };
         packed.extend(word.to_be_bytes());
         numbers = &numbers[count..];
@@ -67,7 +67,7 @@ pub fn simple8b(mut numbers: &[u64]) -> Vec<u8> {
 }
 
 pub fn times(times: &[i64]) -> Vec<u8> {
-    let steps: Vec<u64> = differences(times).iter().map(|step| *step as u64).collect();
+    let steps: Vec<u64> = deltas(times).iter().map(|step| *step as u64).collect();
     let scale = (0..=12_u32).rev().find(|scale| {
         let divides = |step: &u64| step.is_multiple_of(10_u64.pow(*scale));
         steps[1..].iter().all(divides)
@@ -88,7 +88,7 @@ pub fn times(times: &[i64]) -> Vec<u8> {
 }
 
 pub fn integers(values: &[i64]) -> Vec<u8> {
-    let steps: Vec<u64> = differences(values).into_iter().map(zigzag).collect();
+    let steps: Vec<u64> = deltas(values).into_iter().map(zigzag).collect();
     let first = steps[0].to_be_bytes();
     if steps.len() > 2 && steps[1..].iter().all(|step| *step == steps[1]) {
         let (step, count) = (varint(steps[1]), varint(steps.len() as u64 - 1));
@@ -107,21 +107,26 @@ pub fn floats(values: &[f64]) -> Vec<u8> {
         bits.extend((0..count).rev().map(|bit| value >> bit & 1 == 1));
     };
     let end = 0x7ff8_0000_0000_0001;
-    let mut all = values.iter().map(|value| value.to_bits()).chain([end]);
-    let mut before = all.next().expect("a value");
-    write(before, 64);
+    let mut words = values.iter().map(|value| value.to_bits()).chain([end]);
+    let mut previous = words.next().expect("a value");
+    write(previous, 64);
     let mut window = None;
-    for value in all {
-        let changed = value ^ std::mem::replace(&mut before, value);
-        if changed == 0 {
+    for value in words {
+        let xor = value ^ std::mem::replace(&mut previous, value);
+        if xor == 0 {
             write(0, 1);
             continue;
         }
-        let (leading, trailing) = (changed.leading_zeros() & 31, changed.trailing_zeros());
+        let (leading, trailing) = (xor.leading_zeros() & 31, xor.trailing_zeros());
         match window {
-            Some((most, least)) if leading >= most && trailing >= least => {
+            Some((window_leading, window_trailing))
+                if leading >= window_leading && trailing >= window_trailing =>
+            {
                 write(0b10, 2);
-                write(changed >> least, 64 - most - least);
+                write(
+                    xor >> window_trailing,
+                    64 - window_leading - window_trailing,
+                );
             }
             _ => {
                 window = Some((leading, trailing));
@@ -129,13 +134,15 @@ pub fn floats(values: &[f64]) -> Vec<u8> {
                 write(0b11, 2);
                 write(u64::from(leading), 5);
                 write(u64::from(size & 63), 6);
-                write(changed >> trailing, size);
+                write(xor >> trailing, size);
             }
         }
     }
     let byte = |bits: &[bool]| {
-        let places = bits.iter().enumerate();
-        places.map(|(at, bit)| u8::from(*bit) << (7 - at)).sum()
+        let indexed_bits = bits.iter().enumerate();
+        indexed_bits
+            .map(|(index, bit)| u8::from(*bit) << (7 - index))
+            .sum()
     };
     std::iter::once(1 << 4)
         .chain(bits.chunks(8).map(byte))
@@ -144,8 +151,10 @@ pub fn floats(values: &[f64]) -> Vec<u8> {
 
 pub fn booleans(values: &[bool]) -> Vec<u8> {
     let byte = |bits: &[bool]| {
-        let places = bits.iter().enumerate();
-        places.map(|(at, bit)| u8::from(*bit) << (7 - at)).sum()
+        let indexed_bits = bits.iter().enumerate();
+        indexed_bits
+            .map(|(index, bit)| u8::from(*bit) << (7 - index))
+            .sum()
     };
     let packed: Vec<u8> = values.chunks(8).map(byte).collect();
     [&[1 << 4], &varint(values.len() as u64)[..], &packed].concat()
@@ -167,7 +176,7 @@ pub fn snappy(plain: &[u8]) -> Vec<u8> {
 }
 
 /// A block without its checksum.
-pub fn block(at: &[i64], values: &Values) -> Vec<u8> {
+pub fn block(timestamps: &[i64], values: &Values) -> Vec<u8> {
     let encoded = match values {
         Values::Float(values) => floats(values),
         Values::Integer(values) => integers(values),
@@ -180,9 +189,15 @@ pub fn block(at: &[i64], values: &Values) -> Vec<u8> {
             strings(&texts.collect::<Vec<_>>())
         }
     };
-    let at = times(at);
-    let head = [values.field_type() as u8];
-    [&head, &varint(at.len() as u64)[..], &at, &encoded].concat()
+    let encoded_times = times(timestamps);
+    let header = [values.field_type() as u8];
+    [
+        &header,
+        &varint(encoded_times.len() as u64)[..],
+        &encoded_times,
+        &encoded,
+    ]
+    .concat()
 }
 
 /// A block of a TSM file with its key, which is a series, `#!~#` and a field.
@@ -226,15 +241,15 @@ pub fn tombstones(deleted: &[(&str, i64, i64)]) -> Vec<u8> {
 }
 
 /// An entry of the write-ahead log that writes to one key.
-pub fn log_write(key: &str, times: &[i64], values: &Values) -> Vec<u8> {
-    let number = match values.field_type() {
+pub fn wal_write(key: &str, times: &[i64], values: &Values) -> Vec<u8> {
+    let type_code = match values.field_type() {
         FieldType::Float => 1,
         FieldType::Integer => 2,
         FieldType::Boolean => 3,
         FieldType::String => 4,
         FieldType::Unsigned => 5,
     };
-    let mut data = vec![number];
+    let mut data = vec![type_code];
     data.extend((key.len() as u16).to_be_bytes());
     data.extend(key.as_bytes());
     data.extend((times.len() as u32).to_be_bytes());
@@ -252,21 +267,21 @@ pub fn log_write(key: &str, times: &[i64], values: &Values) -> Vec<u8> {
             }
         }
     }
-    log_entry(1, &data)
+    wal_entry(1, &data)
 }
 
 /// An entry of the write-ahead log that deletes a range of times.
-pub fn log_delete(keys: &[&str], min: i64, max: i64) -> Vec<u8> {
+pub fn wal_delete(keys: &[&str], min: i64, max: i64) -> Vec<u8> {
     let mut data = [min.to_be_bytes(), max.to_be_bytes()].concat();
     for key in keys {
         data.extend((key.len() as u32).to_be_bytes());
         data.extend(key.as_bytes());
     }
-    log_entry(3, &data)
+    wal_entry(3, &data)
 }
 
-pub fn log_entry(kind: u8, data: &[u8]) -> Vec<u8> {
-    let packed = snappy(data);
-    let length = (packed.len() as u32).to_be_bytes();
-    [&[kind], &length[..], &packed].concat()
+pub fn wal_entry(kind: u8, data: &[u8]) -> Vec<u8> {
+    let compressed = snappy(data);
+    let length = (compressed.len() as u32).to_be_bytes();
+    [&[kind], &length[..], &compressed].concat()
 }

@@ -15,7 +15,7 @@ pub enum Error {
     #[error(
         "{} contains InfluxDB {version} files, but only InfluxDB 1.x files can be read: export the points as line protocol and import that", path.display()
     )]
-    LaterVersion { path: PathBuf, version: u8 },
+    UnsupportedVersion { path: PathBuf, version: u8 },
     #[error(
         "cannot use {} as influxdb.conf: {reason}; specify the directory that contains meta and data, and the WAL directory if it is elsewhere", path.display()
     )]
@@ -37,7 +37,7 @@ pub enum Error {
     #[error(
         "{} changed while it was being read: stop InfluxDB, or read a backup made with `influxd backup -portable`", path.display()
     )]
-    Changing { path: PathBuf },
+    ChangedWhileReading { path: PathBuf },
     /// The shard may be empty or lost, and the files do not tell which.
     #[error(
         "InfluxDB lists shard {id}, but there are no files of it at {}: either it is empty, or its files are lost or were left out of the backup (by -since, -start, -end, -shard or -skip-errors)", path.display()
@@ -46,17 +46,17 @@ pub enum Error {
     #[error("{} is listed in the manifest but is missing: copy it again or make a new backup", path.display())]
     ArchiveMissing { path: PathBuf },
     #[error("{} is corrupt ({reason}): copy it again or make a new backup", path.display())]
-    ArchiveDamaged { path: PathBuf, reason: String },
+    ArchiveCorrupt { path: PathBuf, reason: String },
     #[error("{} is a b1 or bz1 shard: InfluxDB 0.10 to 0.12 can convert it with influx_tsm", path.display())]
     OldFormat { path: PathBuf },
     #[error("{} is corrupt ({reason}): restore it from a backup", path.display())]
-    Schema { path: PathBuf, reason: String },
+    MetadataCorrupt { path: PathBuf, reason: String },
     #[error(
-        "cannot unpack {} into {}: {source}; the directory needs enough free space for the entire shard", archive.display(), scratch.display()
+        "cannot unpack {} into {}: {source}; the directory needs enough free space for the entire shard", archive.display(), scratch_dir.display()
     )]
     Unpack {
         archive: PathBuf,
-        scratch: PathBuf,
+        scratch_dir: PathBuf,
         source: io::Error,
     },
 }
@@ -78,7 +78,7 @@ fn advice(error: &io::Error) -> &'static str {
 /// A part of a file that cannot be read, or not as it was written. The rest of the shard can.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{}", self.describe())]
-pub struct Damage {
+pub struct Corruption {
     pub file: PathBuf,
     /// The series and the field as InfluxDB's own tools print them, joined by `#!~#`. Empty when the corruption is
     /// not about one of them.
@@ -87,12 +87,12 @@ pub struct Damage {
     pub offset: u64,
     /// The first and the last time of the values concerned, in nanoseconds since 1970, where the file says so.
     pub times: Option<(i64, i64)>,
-    pub reason: Reason,
+    pub reason: CorruptionKind,
 }
 
-impl Damage {
+impl Corruption {
     /// Corruption of an entire file.
-    pub(crate) fn of_file(file: PathBuf, reason: Reason) -> Self {
+    pub(crate) fn for_file(file: PathBuf, reason: CorruptionKind) -> Self {
         Self {
             file,
             key: String::new(),
@@ -118,35 +118,35 @@ impl Damage {
 
 /// A defect in a part of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum Reason {
+pub enum CorruptionKind {
     #[error("checksum mismatch")]
-    Checksum,
+    ChecksumMismatch,
     #[error("decompression failed")]
-    Compression,
+    DecompressionFailed,
     #[error("the data is truncated")]
-    Short,
+    Truncated,
     #[error("the encoding is not valid for InfluxDB 1.x")]
-    Encoding,
+    InvalidEncoding,
     #[error("the number of values does not match the number of timestamps")]
-    Count,
+    CountMismatch,
     #[error("the declared size is too large")]
-    TooMuch,
+    TooLarge,
     #[error("the value type does not match the index")]
-    Type,
+    TypeMismatch,
     #[error("the block has timestamps before its time range in the index")]
-    Times,
+    TimeRangeMismatch,
     #[error("the block is outside the bounds of the file")]
-    Place,
+    OutOfBounds,
     #[error("the index keys are out of order, so the remaining keys are skipped")]
-    Order,
+    KeysOutOfOrder,
     #[error("the key has no series or no field name")]
-    Key,
+    InvalidKey,
     #[error("not a TSM file")]
     NotTsm,
     #[error("the index does not match the blocks")]
-    Index,
+    IndexMismatch,
     #[error("the tar file is invalid from this offset on")]
-    Tar,
+    InvalidTar,
     #[error("unexpected file name in an InfluxDB backup")]
     UnknownFile,
     #[error("some points are outside the shard's time range in meta.db")]
@@ -174,21 +174,21 @@ pub enum Reason {
     #[error(
         "the name is not valid UTF-8: each invalid byte is replaced with U+FFFD, as in InfluxDB's JSON"
     )]
-    Name,
+    InvalidUtf8Name,
     /// The number of strings, including those that were overwritten or deleted later.
     #[error(
         "{0} strings are not valid UTF-8: each invalid byte is replaced with U+FFFD, as in InfluxDB's JSON"
     )]
-    Text(usize),
+    InvalidUtf8Strings(usize),
     #[error("reading failed ({0})")]
-    Read(io::ErrorKind),
+    ReadFailed(io::ErrorKind),
 }
 
-impl From<io::Error> for Reason {
+impl From<io::Error> for CorruptionKind {
     fn from(error: io::Error) -> Self {
         match error.kind() {
-            io::ErrorKind::UnexpectedEof => Self::Short,
-            kind => Self::Read(kind),
+            io::ErrorKind::UnexpectedEof => Self::Truncated,
+            kind => Self::ReadFailed(kind),
         }
     }
 }

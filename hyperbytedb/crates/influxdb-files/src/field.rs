@@ -4,45 +4,45 @@
 //! the write-ahead log is newer than all of them.
 
 use crate::FieldType;
-use crate::block::Points;
-use crate::files::{Files, Origin};
+use crate::block::FieldPoints;
+use crate::files::{ShardFiles, ValueOrigin};
 
 /// Values are buffered up to these sizes, so that values that alternate between files are not returned one by one.
-const FEW: usize = 500;
-const FEW_TEXT: usize = 1 << 20;
+const BUFFER_VALUES: usize = 500;
+const BUFFER_STRING_BYTES: usize = 1 << 20;
 
 #[derive(Debug)]
-pub(crate) struct Field {
+pub(crate) struct FieldCursor {
     pub name: String,
     /// The series and the name, for messages.
     key: String,
     /// A later one overwrites an earlier one.
-    sources: Vec<Source>,
+    sources: Vec<SourceCursor>,
     /// The points up to this time were read.
-    last: Option<i64>,
+    last_time: Option<i64>,
     /// The next points, and the first of them that was not taken.
-    pub points: Points,
-    pub next: usize,
+    pub points: FieldPoints,
+    pub position: usize,
 }
 
 /// The values of one file, or of the WAL.
 #[derive(Debug)]
-struct Source {
-    origin: Origin,
+struct SourceCursor {
+    origin: ValueOrigin,
     /// A decoded part, and the first point of it that was not taken.
-    points: Points,
-    next: usize,
+    points: FieldPoints,
+    position: usize,
 }
 
-impl Field {
+impl FieldCursor {
     pub fn new(name: String, key: String, field_type: FieldType) -> Self {
         Self {
             name,
             key,
             sources: Vec::new(),
-            last: None,
-            points: Points::new(field_type),
-            next: 0,
+            last_time: None,
+            points: FieldPoints::new(field_type),
+            position: 0,
         }
     }
 
@@ -51,40 +51,42 @@ impl Field {
     }
 
     /// Adds a source that was written after the others.
-    pub fn add(&mut self, origin: Origin) {
-        self.sources.push(Source {
+    pub fn add(&mut self, origin: ValueOrigin) {
+        self.sources.push(SourceCursor {
             origin,
-            points: Points::new(self.field_type()),
-            next: 0,
+            points: FieldPoints::new(self.field_type()),
+            position: 0,
         });
     }
 
     /// The times of the points that were not taken yet.
     pub fn times(&self) -> &[i64] {
-        &self.points.times[self.next..]
+        &self.points.times[self.position..]
     }
 
     /// Reads the next points when all were taken. There are none at the end.
-    pub fn refill(&mut self, files: &mut Files) {
-        if self.next < self.points.times.len() {
+    pub fn refill(&mut self, files: &mut ShardFiles) {
+        if self.position < self.points.times.len() {
             return;
         }
         self.points.clear();
-        self.next = 0;
-        while self.points.times.len() < FEW && self.points.values.text_size() < FEW_TEXT {
-            let Some(first) = self.first_source(files) else {
+        self.position = 0;
+        while self.points.times.len() < BUFFER_VALUES
+            && self.points.values.string_bytes() < BUFFER_STRING_BYTES
+        {
+            let Some(first) = self.earliest_source(files) else {
                 return;
             };
-            if !self.sources[first].is_read() {
+            if !self.sources[first].has_buffered_points() {
                 if self.points.times.is_empty() {
                     // Without merging one buffer is enough, which matters for series with thousands of fields.
                     std::mem::swap(&mut self.points, &mut self.sources[first].points);
                     self.points.clear();
                 }
                 let source = &mut self.sources[first];
-                source.next = 0;
+                source.position = 0;
                 files.read(&mut source.origin, &self.key, &mut source.points);
-                source.skip(self.last);
+                source.skip_through(self.last_time);
                 continue;
             }
             let others = self.sources.iter().enumerate();
@@ -93,15 +95,15 @@ impl Field {
                 .filter_map(|(_, source)| source.next_time(files))
                 .min();
             self.sources[first].take(limit, &mut self.points);
-            self.last = self.points.times.last().copied();
+            self.last_time = self.points.times.last().copied();
             for source in &mut self.sources {
-                source.skip(self.last);
+                source.skip_through(self.last_time);
             }
         }
     }
 
     /// The source with the earliest time. On a tie, the one that was written last.
-    fn first_source(&self, files: &Files) -> Option<usize> {
+    fn earliest_source(&self, files: &ShardFiles) -> Option<usize> {
         let sources = self.sources.iter().enumerate();
         let times = sources.filter_map(|(index, source)| Some((source.next_time(files)?, index)));
         let first = times.min_by_key(|(time, index)| (*time, usize::MAX - index));
@@ -109,28 +111,28 @@ impl Field {
     }
 }
 
-impl Source {
-    fn is_read(&self) -> bool {
-        self.next < self.points.times.len()
+impl SourceCursor {
+    fn has_buffered_points(&self) -> bool {
+        self.position < self.points.times.len()
     }
 
     /// The time of the next point. Where it is not read yet, it may be a later one.
-    fn next_time(&self, files: &Files) -> Option<i64> {
-        let read = self.points.times.get(self.next).copied();
-        read.or_else(|| files.next_time(&self.origin))
+    fn next_time(&self, files: &ShardFiles) -> Option<i64> {
+        let buffered_time = self.points.times.get(self.position).copied();
+        buffered_time.or_else(|| files.next_time(&self.origin))
     }
 
-    /// Skips the points up to `last`, which a later source has overwritten.
-    fn skip(&mut self, last: Option<i64>) {
-        let times = &self.points.times[self.next..];
-        if times.first().copied() <= last {
-            self.next += times.partition_point(|time| Some(*time) <= last);
+    /// Skips the points up to `last_time`, which a later source has overwritten.
+    fn skip_through(&mut self, last_time: Option<i64>) {
+        let times = &self.points.times[self.position..];
+        if times.first().copied() <= last_time {
+            self.position += times.partition_point(|time| Some(*time) <= last_time);
         }
     }
 
     /// Moves the points before `limit` to `points`, and always at least one.
-    fn take(&mut self, limit: Option<i64>, points: &mut Points) {
-        let times = &self.points.times[self.next..];
+    fn take(&mut self, limit: Option<i64>, points: &mut FieldPoints) {
+        let times = &self.points.times[self.position..];
         let count = limit.map_or(times.len(), |limit| {
             times.partition_point(|time| *time < limit).max(1)
         });
@@ -138,7 +140,7 @@ impl Source {
             std::mem::swap(points, &mut self.points);
             return;
         }
-        points.append(&self.points, self.next..self.next + count);
-        self.next += count;
+        points.append(&self.points, self.position..self.position + count);
+        self.position += count;
     }
 }

@@ -4,62 +4,67 @@ use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
 
-use crate::block::Points;
+use crate::block::FieldPoints;
 use crate::fingerprint::Fingerprint;
-use crate::log::{Log, LogValues};
-use crate::text::text;
 use crate::tsm::TsmFile;
-use crate::tsm::index::{Blocks, Entry};
-use crate::{Damage, FieldType, Reason};
+use crate::tsm::index::{BlockCursor, IndexEntry};
+use crate::utf8::lossy_utf8;
+use crate::wal::{ShardWal, WalCursor};
+use crate::{Corruption, CorruptionKind, FieldType};
 
 #[derive(Debug, Default)]
-pub(crate) struct Files {
+pub(crate) struct ShardFiles {
     /// In the order in which they were written.
     tsm: Vec<TsmFile>,
-    log: Log,
+    wal: ShardWal,
     /// The directory of the WAL.
-    wal: PathBuf,
+    wal_dir: PathBuf,
     /// Corruption that has not been reported yet.
-    pub damages: VecDeque<Damage>,
+    pub corruptions: VecDeque<Corruption>,
     /// The fingerprint of the WAL and of the corruption that was found on opening.
-    opened: Fingerprint,
+    base_fingerprint: Fingerprint,
     /// Reused for blocks that are decompressed.
     buffer: Vec<u8>,
 }
 
 /// The values of one key in one TSM file, or in the WAL.
 #[derive(Debug)]
-pub(crate) enum Origin {
+pub(crate) enum ValueOrigin {
     File {
-        blocks: Blocks,
+        blocks: BlockCursor,
         /// Ranges of time, in the order of their starts.
         deleted: Vec<(i64, i64)>,
     },
-    Log(LogValues),
+    Wal(WalCursor),
 }
 
-impl Files {
-    pub fn new(tsm: Vec<TsmFile>, log: Log, wal: PathBuf, damages: Vec<Damage>) -> Self {
-        let mut opened = log.fingerprint;
-        for damage in &damages {
-            opened.add(damage.to_string().as_bytes());
+impl ShardFiles {
+    pub fn new(
+        tsm: Vec<TsmFile>,
+        wal: ShardWal,
+        wal_dir: PathBuf,
+        corruptions: Vec<Corruption>,
+    ) -> Self {
+        let mut base_fingerprint = wal.fingerprint;
+        for corruption in &corruptions {
+            base_fingerprint.add(corruption.to_string().as_bytes());
         }
         let mut files = Self {
-            opened,
+            base_fingerprint,
             tsm,
-            log,
             wal,
-            damages: damages.into(),
+            wal_dir,
+            corruptions: corruptions.into(),
             buffer: Vec::new(),
         };
-        for number in 0..files.tsm.len() {
-            files.next_key(number);
+        for file_index in 0..files.tsm.len() {
+            files.next_key(file_index);
         }
         files
     }
 
     pub fn fingerprint(&self) -> io::Result<Fingerprint> {
-        let mut fingerprint = self.opened;
+        let mut fingerprint = self.base_fingerprint;
         for file in &self.tsm {
             file.add_to(&mut fingerprint)?;
         }
@@ -67,47 +72,59 @@ impl Files {
     }
 
     /// The first key that was not taken.
-    pub fn current(&self) -> Option<&[u8]> {
+    pub fn current_key(&self) -> Option<&[u8]> {
         let indexes = self.tsm.iter().filter_map(|file| file.index.current());
-        let keys = indexes.chain(self.log.current()).map(|(key, _)| key);
+        let keys = indexes.chain(self.wal.current()).map(|(key, _)| key);
         keys.min()
     }
 
     /// Takes the current key from all files that have it, in the order in which they were written. Reports `reason` for
     /// the key once.
-    pub fn take(&mut self, key: &[u8], mut reason: Option<Reason>) -> Vec<(FieldType, Origin)> {
+    pub fn take(
+        &mut self,
+        key: &[u8],
+        mut reason: Option<CorruptionKind>,
+    ) -> Vec<(FieldType, ValueOrigin)> {
         let mut origins = Vec::new();
-        for number in 0..self.tsm.len() {
-            let file = &self.tsm[number];
-            let Some((_, field_type)) = file.index.current().filter(|(own, _)| *own == key) else {
+        for file_index in 0..self.tsm.len() {
+            let file = &self.tsm[file_index];
+            let Some((_, field_type)) = file
+                .index
+                .current()
+                .filter(|(current_key, _)| *current_key == key)
+            else {
                 continue;
             };
-            let blocks = file.index.blocks(number);
-            let deleted = file.tombstones.of(key);
-            origins.push((field_type, Origin::File { blocks, deleted }));
+            let blocks = file.index.blocks(file_index);
+            let deleted = file.tombstones.ranges_for(key);
+            origins.push((field_type, ValueOrigin::File { blocks, deleted }));
             if let Some(reason) = reason.take() {
                 let (path, offset) = (file.path.clone(), file.index.start());
-                self.tell(path, offset, &text(key), reason);
+                self.report_corruption(path, offset, &lossy_utf8(key), reason);
             }
-            self.next_key(number);
+            self.next_key(file_index);
         }
-        while let Some((_, field_type)) = self.log.current().filter(|(own, _)| *own == key) {
-            origins.push((field_type, Origin::Log(self.log.take())));
+        while let Some((_, field_type)) = self
+            .wal
+            .current()
+            .filter(|(current_key, _)| *current_key == key)
+        {
+            origins.push((field_type, ValueOrigin::Wal(self.wal.take())));
             if let Some(reason) = reason.take() {
-                self.tell(self.wal.clone(), 0, &text(key), reason);
+                self.report_corruption(self.wal_dir.clone(), 0, &lossy_utf8(key), reason);
             }
         }
         origins
     }
 
-    fn next_key(&mut self, number: usize) {
-        if let Err(damage) = self.tsm[number].next_key() {
-            self.damages.push_back(damage);
+    fn next_key(&mut self, file_index: usize) {
+        if let Err(corruption) = self.tsm[file_index].next_key() {
+            self.corruptions.push_back(corruption);
         }
     }
 
-    fn tell(&mut self, file: PathBuf, offset: u64, key: &str, reason: Reason) {
-        self.damages.push_back(Damage {
+    fn report_corruption(&mut self, file: PathBuf, offset: u64, key: &str, reason: CorruptionKind) {
+        self.corruptions.push_back(Corruption {
             file,
             key: key.to_string(),
             offset,
@@ -117,64 +134,73 @@ impl Files {
     }
 
     /// The time of the next value, or an earlier one where it is not read yet.
-    pub fn next_time(&self, origin: &Origin) -> Option<i64> {
+    pub fn next_time(&self, origin: &ValueOrigin) -> Option<i64> {
         match origin {
-            Origin::File { blocks, .. } => blocks.peek().map(|entry| entry.min),
-            Origin::Log(values) => values.min(&self.log),
+            ValueOrigin::File { blocks, .. } => blocks.peek().map(|entry| entry.min_time),
+            ValueOrigin::Wal(values) => values.next_time(&self.wal),
         }
     }
 
     /// Replaces `points` by the next ones that are not deleted. After corruption there are none.
-    pub fn read(&mut self, origin: &mut Origin, key: &str, points: &mut Points) {
+    pub fn read(&mut self, origin: &mut ValueOrigin, key: &str, points: &mut FieldPoints) {
         let (blocks, deleted) = match origin {
-            Origin::File { blocks, deleted } => (blocks, deleted),
-            Origin::Log(values) => {
-                let changed = values.read(&self.log, points);
-                if changed > 0 {
-                    self.tell(self.wal.clone(), 0, key, Reason::Text(changed));
+            ValueOrigin::File { blocks, deleted } => (blocks, deleted),
+            ValueOrigin::Wal(values) => {
+                let invalid_count = values.read(&self.wal, points);
+                if invalid_count > 0 {
+                    self.report_corruption(
+                        self.wal_dir.clone(),
+                        0,
+                        key,
+                        CorruptionKind::InvalidUtf8Strings(invalid_count),
+                    );
                 }
                 return;
             }
         };
         self.read_block(blocks, deleted, key, points);
         // Blocks of one file overlap only where a fault of InfluxDB has made them.
-        let mut last = points.times.last().copied();
-        while blocks.peek().is_some_and(|entry| Some(entry.min) <= last) {
+        let mut last_time = points.times.last().copied();
+        while blocks
+            .peek()
+            .is_some_and(|entry| Some(entry.min_time) <= last_time)
+        {
             if points.is_full() {
-                self.skip_block(blocks, key, Some(Reason::TooMuch));
+                self.skip_block(blocks, key, Some(CorruptionKind::TooLarge));
                 continue;
             }
-            let mut others = Points::new(points.values.field_type());
-            self.read_block(blocks, deleted, key, &mut others);
-            last = last.max(others.times.last().copied());
-            points.append(&others, 0..others.times.len());
+            let mut overlapping = FieldPoints::new(points.values.field_type());
+            self.read_block(blocks, deleted, key, &mut overlapping);
+            last_time = last_time.max(overlapping.times.last().copied());
+            points.append(&overlapping, 0..overlapping.times.len());
         }
         points.sort();
     }
 
     fn read_block(
         &mut self,
-        blocks: &mut Blocks,
+        blocks: &mut BlockCursor,
         deleted: &[(i64, i64)],
         key: &str,
-        points: &mut Points,
+        points: &mut FieldPoints,
     ) {
         points.clear();
         let Some(entry) = blocks.peek().copied() else {
             return;
         };
-        let is_deleted = |(min, max): &(i64, i64)| *min <= entry.min && *max >= entry.max;
+        let is_deleted = |(min, max): &(i64, i64)| *min <= entry.min_time && *max >= entry.max_time;
         // The times in the index have no checksum, so a block is decoded even if they say that all of it is deleted.
-        let reason = match self.decode_block(blocks.file, &entry, points) {
+        let reason = match self.decode_block(blocks.file_index, &entry, points) {
             Ok(0) => None,
-            Ok(changed) => Some(Reason::Text(changed)),
+            Ok(invalid_count) => Some(CorruptionKind::InvalidUtf8Strings(invalid_count)),
             Err(reason) => {
                 points.clear();
                 Some(reason)
             }
         };
-        let reason =
-            reason.filter(|reason| *reason == Reason::Times || !deleted.iter().any(is_deleted));
+        let reason = reason.filter(|reason| {
+            *reason == CorruptionKind::TimeRangeMismatch || !deleted.iter().any(is_deleted)
+        });
         points.delete(deleted);
         self.skip_block(blocks, key, reason);
     }
@@ -183,32 +209,32 @@ impl Files {
     fn decode_block(
         &mut self,
         file: usize,
-        entry: &Entry,
-        points: &mut Points,
-    ) -> Result<usize, Reason> {
-        let block = self.tsm[file].block(entry)?;
-        let changed = points.decode(block, &mut self.buffer)?;
+        entry: &IndexEntry,
+        points: &mut FieldPoints,
+    ) -> Result<usize, CorruptionKind> {
+        let block = self.tsm[file].read_block(entry)?;
+        let invalid_count = points.decode(block, &mut self.buffer)?;
         // Files are merged by what their indexes say.
-        if points.times.first() < Some(&entry.min) {
-            return Err(Reason::Times);
+        if points.times.first() < Some(&entry.min_time) {
+            return Err(CorruptionKind::TimeRangeMismatch);
         }
-        Ok(changed)
+        Ok(invalid_count)
     }
 
     /// Skips a block and reports `reason` for it, if any.
-    fn skip_block(&mut self, blocks: &mut Blocks, key: &str, reason: Option<Reason>) {
-        let file = &self.tsm[blocks.file];
+    fn skip_block(&mut self, blocks: &mut BlockCursor, key: &str, reason: Option<CorruptionKind>) {
+        let file = &self.tsm[blocks.file_index];
         if let (Some(entry), Some(reason)) = (blocks.peek(), reason) {
-            self.damages.push_back(Damage {
+            self.corruptions.push_back(Corruption {
                 file: file.path.clone(),
                 key: key.to_string(),
                 offset: entry.offset,
-                times: Some((entry.min, entry.max)),
+                times: Some((entry.min_time, entry.max_time)),
                 reason,
             });
         }
-        if let Err(damage) = blocks.skip(file) {
-            self.damages.push_back(damage);
+        if let Err(corruption) = blocks.skip(file) {
+            self.corruptions.push_back(corruption);
         }
     }
 }

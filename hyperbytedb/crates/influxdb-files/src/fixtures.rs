@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 use crate::schema::protobuf::{Data, DatabaseInfo, RetentionPolicyInfo, ShardGroupInfo, ShardInfo};
-use crate::{Damage, Error, History, Options, Shard, Source, Values, encode, open};
+use crate::{Corruption, Dataset, Error, FindOptions, InfluxSource, Shard, Values, encode, open};
 
 pub const SECOND: i64 = 1_000_000_000;
 pub const DAY: i64 = 86_400 * SECOND;
@@ -48,21 +48,21 @@ pub fn tsm(shard: u64, values: &[i64]) -> Vec<u8> {
 }
 
 /// The values of a shard with files of [`tsm`], and its corruption.
-pub fn read(shard: &Shard) -> (Vec<i64>, Vec<Damage>) {
-    let (mut values, mut damages) = (Vec::new(), Vec::new());
-    for piece in shard.read().expect("a shard") {
-        match piece.map(|mut rows| rows.fields.remove(0).1.values) {
-            Ok(Values::Integer(more)) => values.extend(more),
+pub fn read(shard: &Shard) -> (Vec<i64>, Vec<Corruption>) {
+    let (mut values, mut corruptions) = (Vec::new(), Vec::new());
+    for batch in shard.read().expect("a shard") {
+        match batch.map(|mut rows| rows.fields.remove(0).1.values) {
+            Ok(Values::Integer(batch_values)) => values.extend(batch_values),
             Ok(other) => panic!("{other:?}"),
-            Err(damage) => damages.push(damage),
+            Err(corruption) => corruptions.push(corruption),
         }
     }
-    (values, damages)
+    (values, corruptions)
 }
 
-pub struct Directory(TempDir);
+pub struct TestDirectory(TempDir);
 
-impl Directory {
+impl TestDirectory {
     pub fn new() -> Self {
         Self(TempDir::with_prefix("influxdb-files-").expect("a directory"))
     }
@@ -78,11 +78,11 @@ impl Directory {
         self
     }
 
-    pub fn try_open(&self) -> Result<History, Error> {
-        open(&Source::find(self.0.path(), &Options::default())?)
+    pub fn try_open(&self) -> Result<Dataset, Error> {
+        open(&InfluxSource::find(self.0.path(), &FindOptions::default())?)
     }
 
-    pub fn open(&self) -> History {
+    pub fn open(&self) -> Dataset {
         self.try_open().expect("a dataset")
     }
 }

@@ -3,22 +3,22 @@
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-use test_support::random::{Random, seed};
+use test_support::random::{SplitMixRng, seed};
 use test_support::setting;
 
-use crate::block::Points;
-use crate::codec::MOST_VALUES;
+use crate::block::FieldPoints;
+use crate::codec::MAX_BLOCK_VALUES;
 use crate::encode::Block;
-use crate::files::Files;
-use crate::log::{Log, LogReader};
-use crate::series::Series;
+use crate::files::ShardFiles;
+use crate::series::SeriesReader;
 use crate::series_key::SeriesKey;
 use crate::tombstones::Tombstones;
 use crate::tsm::TsmFile;
+use crate::wal::{ShardWal, WalReader};
 use crate::{FieldType, Strings, Values, encode, schema};
 
 /// Random bytes, or valid ones with some changes.
-fn mutated_bytes(random: &mut Random, valid: &[u8]) -> Vec<u8> {
+fn mutated_bytes(random: &mut SplitMixRng, valid: &[u8]) -> Vec<u8> {
     if random.below(4) == 0 {
         return (0..random.below(40))
             .map(|_| random.next_u64() as u8)
@@ -26,23 +26,23 @@ fn mutated_bytes(random: &mut Random, valid: &[u8]) -> Vec<u8> {
     }
     let mut bytes = valid.to_vec();
     for _ in 0..1 + random.below(4) {
-        let at = random.below(bytes.len() + 1);
-        let end = (at + random.below(9)).min(bytes.len());
+        let offset = random.below(bytes.len() + 1);
+        let end = (offset + random.below(9)).min(bytes.len());
         match random.below(4) {
-            0 => bytes.truncate(at),
-            1 => drop(bytes.drain(at..end)),
-            2 => drop(bytes.splice(at..at, [0, 0xff, random.next_u64() as u8])),
-            _ => bytes[at..end].fill_with(|| random.next_u64() as u8),
+            0 => bytes.truncate(offset),
+            1 => drop(bytes.drain(offset..end)),
+            2 => drop(bytes.splice(offset..offset, [0, 0xff, random.next_u64() as u8])),
+            _ => bytes[offset..end].fill_with(|| random.next_u64() as u8),
         }
     }
     bytes
 }
 
-/// Runs `check` `FUZZ_ITERATIONS` times, or `usual` times by default.
-fn fuzz(usual: u64, mut check: impl FnMut(&mut Random)) {
-    let mut random = Random::new(seed());
-    for _ in 0..setting::number("FUZZ_ITERATIONS", usual) {
-        check(&mut random);
+/// Runs `check` `FUZZ_ITERATIONS` times, or `default_iterations` times by default.
+fn fuzz(default_iterations: u64, mut check: impl FnMut(&mut SplitMixRng)) {
+    let mut rng = SplitMixRng::new(seed());
+    for _ in 0..setting::env_number("FUZZ_ITERATIONS", default_iterations) {
+        check(&mut rng);
     }
 }
 
@@ -64,43 +64,43 @@ fn columns() -> (Vec<i64>, [Values; 5]) {
 }
 
 #[test]
-fn any_block_is_decoded_without_a_panic() {
+fn fuzzed_block_does_not_panic() {
     let (times, columns) = columns();
     let blocks = columns
         .each_ref()
         .map(|values| encode::block(&times, values));
-    let mut points = FieldType::ALL.map(Points::new);
+    let mut points = FieldType::ALL.map(FieldPoints::new);
     let mut buffer = Vec::new();
-    fuzz(200_000, |random| {
-        let kind = random.below(blocks.len());
-        let block = mutated_bytes(random, &blocks[kind]);
-        let points = &mut points[kind];
+    fuzz(200_000, |rng| {
+        let type_index = rng.below(blocks.len());
+        let block = mutated_bytes(rng, &blocks[type_index]);
+        let points = &mut points[type_index];
         if points.decode(&block, &mut buffer).is_ok() {
             assert_eq!(points.times.len(), points.values.len());
         }
-        assert!(points.times.len() <= MOST_VALUES);
+        assert!(points.times.len() <= MAX_BLOCK_VALUES);
     });
 }
 
 #[test]
-fn any_log_is_read_without_a_panic() {
+fn fuzzed_wal_does_not_panic() {
     let (times, columns) = columns();
-    let write = |values| encode::log_write("m,t=a#!~#v", &times[..5], values);
+    let write = |values| encode::wal_write("m,t=a#!~#v", &times[..5], values);
     let mut segment = columns.each_ref().map(write).concat();
-    segment.extend(encode::log_delete(&["m,t=a#!~#v"], 1, 5000));
-    segment.extend(encode::log_entry(2, b"m,t=a#!~#v\nm#!~#v"));
-    fuzz(20_000, |random| {
-        let segment = mutated_bytes(random, &segment);
-        let mut log = LogReader::default();
-        log.segment(
+    segment.extend(encode::wal_delete(&["m,t=a#!~#v"], 1, 5000));
+    segment.extend(encode::wal_entry(2, b"m,t=a#!~#v\nm#!~#v"));
+    fuzz(20_000, |rng| {
+        let segment = mutated_bytes(rng, &segment);
+        let mut reader = WalReader::default();
+        reader.read_segment(
             "_00001.wal".as_ref(),
             &segment,
-            random.below(2) == 0,
+            rng.below(2) == 0,
             &mut Vec::new(),
         );
-        read_all(Files::new(
+        read_all(ShardFiles::new(
             Vec::new(),
-            log.finish(),
+            reader.finish(),
             "wal".into(),
             Vec::new(),
         ));
@@ -108,7 +108,7 @@ fn any_log_is_read_without_a_panic() {
 }
 
 #[test]
-fn any_tsm_file_is_read_without_a_panic() {
+fn fuzzed_tsm_file_does_not_panic() {
     let (times, columns) = columns();
     let [float, integer, _, string, _] = columns;
     let part = |range: Range<usize>| Values::Integer(times[range].to_vec());
@@ -129,20 +129,20 @@ fn any_tsm_file_is_read_without_a_panic() {
     };
     let deleted = [record("m,t=a#!~#i", 7, 90_000), record("m,t=a#!~#i", 0, 8)].concat();
     let deleted = [&[0, 0, 0x15, 2][..], &deleted].concat();
-    let own = tempfile::tempfile().expect("a file");
-    fuzz(20_000, |random| {
-        let bytes = match random.below(3) {
-            0 => mutated_bytes(random, &file),
-            _ => change_behind_checksums(random, &file, &sizes),
+    let temp_file = tempfile::tempfile().expect("a file");
+    fuzz(20_000, |rng| {
+        let bytes = match rng.below(3) {
+            0 => mutated_bytes(rng, &file),
+            _ => corrupt_with_valid_checksum(rng, &file, &sizes),
         };
-        own.set_len(bytes.len() as u64).expect("a length");
-        own.write_all_at(&bytes, 0).expect("its content");
-        let file = own.try_clone().expect("the file");
-        let (tombstones, _) = Tombstones::read(&mutated_bytes(random, &deleted)[..]);
+        temp_file.set_len(bytes.len() as u64).expect("a length");
+        temp_file.write_all_at(&bytes, 0).expect("its content");
+        let file = temp_file.try_clone().expect("the file");
+        let (tombstones, _) = Tombstones::read(&mutated_bytes(rng, &deleted)[..]);
         if let Ok(file) = TsmFile::new("1-1.tsm".into(), file, 0, tombstones) {
-            read_all(Files::new(
+            read_all(ShardFiles::new(
                 vec![file],
-                Log::default(),
+                ShardWal::default(),
                 "wal".into(),
                 Vec::new(),
             ));
@@ -151,21 +151,21 @@ fn any_tsm_file_is_read_without_a_panic() {
 }
 
 /// Changes a byte of a block and fixes its checksum, then changes a byte of the index.
-fn change_behind_checksums(random: &mut Random, file: &[u8], sizes: &[usize]) -> Vec<u8> {
+fn corrupt_with_valid_checksum(rng: &mut SplitMixRng, file: &[u8], sizes: &[usize]) -> Vec<u8> {
     let mut file = file.to_vec();
-    let number = random.below(sizes.len());
-    let start = 5 + sizes[..number].iter().sum::<usize>();
-    let (checksum, block) = file[start..start + sizes[number]].split_at_mut(4);
-    block[random.below(block.len())] = random.next_u64() as u8;
+    let block_index = rng.below(sizes.len());
+    let start = 5 + sizes[..block_index].iter().sum::<usize>();
+    let (checksum, block) = file[start..start + sizes[block_index]].split_at_mut(4);
+    block[rng.below(block.len())] = rng.next_u64() as u8;
     checksum.copy_from_slice(&crc32fast::hash(block).to_be_bytes());
-    let index = 5 + sizes.iter().sum::<usize>();
-    let place = index + random.below(file.len() - index);
-    file[place] = random.next_u64() as u8;
+    let index_start = 5 + sizes.iter().sum::<usize>();
+    let offset = index_start + rng.below(file.len() - index_start);
+    file[offset] = rng.next_u64() as u8;
     file
 }
 
-fn read_all(mut files: Files) {
-    while let Some(mut series) = Series::take(&mut files) {
+fn read_all(mut files: ShardFiles) {
+    while let Some(mut series) = SeriesReader::take(&mut files) {
         while let Some(rows) = series.next(&mut files) {
             let count = rows.times.len();
             assert!(rows.times.is_sorted_by(|a, b| a < b));
@@ -179,15 +179,15 @@ fn read_all(mut files: Files) {
 }
 
 #[test]
-fn any_other_file_is_read_without_a_panic() {
+fn fuzzed_tombstones_keys_and_meta_do_not_panic() {
     let tombstones = encode::tombstones(&[("m,t=a#!~#v", 1, 2), ("m,t=b#!~#v", 3, 4)]);
     let key = r"m\ 1,a\=b=c\,d,e=f\ g";
-    fuzz(20_000, |random| {
-        Tombstones::read(&mutated_bytes(random, &tombstones)[..]);
-        let key = mutated_bytes(random, key.as_bytes());
+    fuzz(20_000, |rng| {
+        Tombstones::read(&mutated_bytes(rng, &tombstones)[..]);
+        let key = mutated_bytes(rng, key.as_bytes());
         SeriesKey::parse(&String::from_utf8_lossy(&key));
         let schema = schema::read(&mutated_bytes(
-            random,
+            rng,
             b"\x2a\x05\x0a\x01m\x12\x00\x32\x03\x0a\x01u",
         ));
         drop(schema);

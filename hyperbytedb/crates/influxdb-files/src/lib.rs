@@ -18,7 +18,7 @@
 //! # }
 //! ```
 //!
-//! A shard that yields no rows, no [`Damage`] and no [`Error`] is empty. One that is known to lack something never reads
+//! A shard that yields no rows, no [`Corruption`] and no [`Error`] is empty. One that is known to lack something never reads
 //! that way.
 //!
 //! A shard is read in memory that does not depend on its size, except for its write-ahead log and its tombstones
@@ -30,6 +30,7 @@
 mod backup;
 mod block;
 mod codec;
+mod dataset;
 mod directory;
 #[cfg(test)]
 mod encode;
@@ -41,8 +42,6 @@ mod fingerprint;
 mod fixtures;
 #[cfg(test)]
 mod fuzz_tests;
-mod history;
-mod log;
 mod precreation;
 mod read_ahead;
 mod rows;
@@ -51,17 +50,18 @@ mod series;
 mod series_key;
 mod shard;
 mod source;
-mod text;
 mod tombstones;
 mod tsm;
+mod utf8;
 mod values;
+mod wal;
 
-pub use error::{Damage, Error, Reason};
-pub use history::{History, Unread, Why, open};
-pub use rows::{Column, Rows};
+pub use dataset::{Dataset, UnreadPath, UnreadReason, open};
+pub use error::{Corruption, CorruptionKind, Error};
+pub use rows::{Column, SeriesRows};
 pub use schema::{
     ContinuousQuery, Database, Privilege, RetentionPolicy, Schema, Subscription, User,
 };
-pub use shard::{Pieces, Shard};
-pub use source::{Options, Source};
+pub use shard::{Shard, ShardBatches};
+pub use source::{FindOptions, InfluxSource};
 pub use values::{FieldType, Strings, Values};

@@ -4,14 +4,14 @@
 //! retention policy ends, it adds the next one to `meta.db`, even if nobody writes any more. Nothing records that a group
 //! was made this way, so a shard without files counts as never written only if it fits precreation in every respect.
 
-use crate::schema::KnownShard;
+use crate::schema::ShardMeta;
 
 /// The default of `[shard-precreation] advance-period`, in nanoseconds. With a longer one, fewer shards are recognized.
 const ADVANCE_PERIOD: i64 = 30 * 60 * 1_000_000_000;
 
 /// What the files say about a retention policy. Times are in nanoseconds since 1970.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Evidence {
+pub(crate) struct PolicyActivity {
     /// When `meta.db` was last changed, or a later time.
     pub meta_changed_at: i64,
     /// When a shard of the policy last gained or lost its directories, or a later time.
@@ -20,11 +20,11 @@ pub(crate) struct Evidence {
     pub last_written_id: Option<u64>,
 }
 
-pub(crate) fn was_never_written(shard: &KnownShard, evidence: Evidence) -> bool {
+pub(crate) fn was_never_written(shard: &ShardMeta, activity: PolicyActivity) -> bool {
     shard.continues_previous
-        && evidence.last_written_id < Some(shard.id)
+        && activity.last_written_id < Some(shard.id)
         // A group further ahead was created by a point with a time in the future.
-        && shard.start <= evidence.meta_changed_at.saturating_add(ADVANCE_PERIOD)
-        && evidence.shards_changed_at < shard.start
-        && evidence.shards_changed_at <= evidence.meta_changed_at
+        && shard.start <= activity.meta_changed_at.saturating_add(ADVANCE_PERIOD)
+        && activity.shards_changed_at < shard.start
+        && activity.shards_changed_at <= activity.meta_changed_at
 }

@@ -6,7 +6,7 @@ use crate::Values;
 
 /// Rows of one series, in the order of time.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Rows {
+pub struct SeriesRows {
     pub measurement: String,
     /// Tag keys and values without escapes, in the order of the series' key.
     pub tags: Vec<(String, String)>,

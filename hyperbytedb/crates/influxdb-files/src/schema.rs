@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use prost::{DecodeError, Message};
 use thiserror::Error;
 
-use crate::{Unread, Why};
+use crate::{UnreadPath, UnreadReason};
 
 /// The year 2001, in nanoseconds since 1970. No InfluxDB has deleted a shard before.
 const EARLIEST_DELETION: i64 = 1_000_000_000_000_000_000;
@@ -50,7 +50,7 @@ pub struct RetentionPolicy {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Subscription {
     pub name: String,
-    /// `ALL` or `ANY`.
+    /// `ALL` or `MATCH_ALL_REGEX`.
     pub mode: String,
     pub destinations: Vec<String>,
 }
@@ -82,7 +82,7 @@ pub enum Privilege {
 
 /// A shard that `meta.db` knows. Times are in nanoseconds since 1970.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct KnownShard {
+pub(crate) struct ShardMeta {
     pub database: String,
     pub policy: String,
     pub id: u64,
@@ -94,7 +94,7 @@ pub(crate) struct KnownShard {
     pub continues_previous: bool,
 }
 
-impl KnownShard {
+impl ShardMeta {
     /// The database and the retention policy.
     pub fn policy_key(&self) -> (&str, &str) {
         (&self.database, &self.policy)
@@ -115,19 +115,19 @@ pub(crate) fn shard_directory(database: &str, policy: &str, id: u64) -> PathBuf 
 pub(crate) struct MetaDb {
     pub schema: Schema,
     /// By database, policy and time.
-    pub shards: Vec<KnownShard>,
+    pub shards: Vec<ShardMeta>,
     /// The ID of the shard that was created last, which may have been dropped.
     pub max_shard_id: u64,
-    has_unknown_parts: bool,
+    has_unknown_fields: bool,
 }
 
 impl MetaDb {
     /// A flipped bit can turn a user or a shard into a field that is skipped. It is no error, because a later InfluxDB
     /// may add fields.
-    pub fn unknown_parts(&self, path: &Path) -> Option<Unread> {
-        self.has_unknown_parts.then(|| Unread {
+    pub fn report_unknown_fields(&self, path: &Path) -> Option<UnreadPath> {
+        self.has_unknown_fields.then(|| UnreadPath {
             path: path.to_path_buf(),
-            why: Why::UnknownParts,
+            reason: UnreadReason::UnknownFields,
         })
     }
 }
@@ -141,7 +141,7 @@ pub(crate) enum MetaError {
     #[error("it lists shard {0} twice")]
     DuplicateShard(u64),
     #[error("shard {0} has an invalid deletion time, before the year 2001")]
-    DeletionTime(u64),
+    InvalidDeletionTime(u64),
 }
 
 /// Reads the content of `meta.db`, which is part of backups, too. It has no checksum, so it is checked for what InfluxDB
@@ -164,7 +164,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<MetaDb, MetaError> {
     Ok(MetaDb {
         shards,
         max_shard_id: data.max_shard_id,
-        has_unknown_parts: data.encode_to_vec() != bytes,
+        has_unknown_fields: data.encode_to_vec() != bytes,
         schema: Schema {
             databases: data.databases.into_iter().map(Database::from).collect(),
             users: data.users.into_iter().map(User::from).collect(),
@@ -177,16 +177,16 @@ pub(crate) fn read(bytes: &[u8]) -> Result<MetaDb, MetaError> {
 fn policy_shards(
     database: &str,
     policy: &protobuf::RetentionPolicyInfo,
-) -> Result<Vec<KnownShard>, MetaError> {
-    let mut shards: Vec<KnownShard> = Vec::new();
+) -> Result<Vec<ShardMeta>, MetaError> {
+    let mut shards: Vec<ShardMeta> = Vec::new();
     for group in &policy.shard_groups {
         for shard in &group.shards {
             if group.deleted_at != 0 && group.deleted_at < EARLIEST_DELETION {
-                return Err(MetaError::DeletionTime(shard.id));
+                return Err(MetaError::InvalidDeletionTime(shard.id));
             }
-            let is_before =
-                |previous: &KnownShard| previous.end == group.start_time && previous.id < shard.id;
-            shards.push(KnownShard {
+            let is_predecessor =
+                |previous: &ShardMeta| previous.end == group.start_time && previous.id < shard.id;
+            shards.push(ShardMeta {
                 database: database.to_string(),
                 policy: policy.name.clone(),
                 id: shard.id,
@@ -198,7 +198,7 @@ fn policy_shards(
                 },
                 end: group.end_time,
                 is_deleted: group.deleted_at != 0,
-                continues_previous: shards.last().is_some_and(is_before),
+                continues_previous: shards.last().is_some_and(is_predecessor),
             });
         }
     }
@@ -257,7 +257,7 @@ impl From<protobuf::UserInfo> for User {
             hash: user.hash,
             is_admin: user.admin,
             privileges: privileges
-                .map(|own| (own.database, privilege(own.privilege)))
+                .map(|grant| (grant.database, privilege(grant.privilege)))
                 .collect(),
         }
     }
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_have_the_times_of_their_group() {
+    fn shards_inherit_time_range_of_group() {
         let policy = RetentionPolicyInfo {
             name: "autogen".to_string(),
             future_write_limit: Some(0),
@@ -320,7 +320,7 @@ mod tests {
         );
         let privileges = [("db".to_string(), Privilege::Read)];
         assert_eq!(schema.users[0].privileges, privileges);
-        let times = |shard: &KnownShard| (shard.id, shard.start, shard.end, shard.is_deleted);
+        let times = |shard: &ShardMeta| (shard.id, shard.start, shard.end, shard.is_deleted);
         let shards: Vec<_> = shards.iter().map(times).collect();
         assert_eq!(
             shards,

@@ -24,12 +24,12 @@ impl SeriesKey {
     /// The measurement is what a write makes of it, which also unescapes `\=` and `\"`. The index `inmem` lists a
     /// name with two backslashes before such a character without both, but finds no points under that name.
     pub fn parse(key: &str) -> Self {
-        let (measurement, mut rest) = split(key, b',');
+        let (measurement, mut rest) = split_unescaped(key, b',');
         let mut tags = Vec::new();
         while !rest.is_empty() {
-            let (key, others) = split(rest, b'=');
-            let (value, others) = split(others, b',');
-            rest = others;
+            let (key, tail) = split_unescaped(rest, b'=');
+            let (value, tail) = split_unescaped(tail, b',');
+            rest = tail;
             if !value.is_empty() {
                 tags.push((unescape(key, ",= "), unescape(value, ",= ")));
             }
@@ -41,12 +41,13 @@ impl SeriesKey {
     }
 }
 
-/// The parts before and after the first `end` that is not escaped.
-fn split(text: &str, end: u8) -> (&str, &str) {
+/// The parts before and after the first `delimiter` that is not escaped.
+fn split_unescaped(text: &str, delimiter: u8) -> (&str, &str) {
     let bytes = text.as_bytes();
-    let is_end = |at: &usize| bytes[*at] == end && (*at == 0 || bytes[at - 1] != b'\\');
-    match (0..bytes.len()).find(is_end) {
-        Some(at) => (&text[..at], &text[at + 1..]),
+    let is_delimiter =
+        |index: &usize| bytes[*index] == delimiter && (*index == 0 || bytes[index - 1] != b'\\');
+    match (0..bytes.len()).find(is_delimiter) {
+        Some(index) => (&text[..index], &text[index + 1..]),
         None => (text, ""),
     }
 }
@@ -79,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn names_lose_their_escapes() {
+    fn parse_unescapes_names() {
         assert_eq!(parsed("cpu"), ("cpu".into(), tags(&[])));
         let key = r"a\ b\,c=d\=e,k\=1\,\ =v\ \=\,,z=°C";
         let expected = tags(&[("k=1, ", "v =,"), ("z", "°C")]);
@@ -87,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn other_backslashes_stay() {
+    fn parse_keeps_non_escape_backslashes() {
         let key = r"a\b\\,c,path=C:\dir\\x,q=\";
         let expected = tags(&[("path", r"C:\dir\\x"), ("q", r"\")]);
         assert_eq!(parsed(key), (r"a\b\,c".into(), expected));

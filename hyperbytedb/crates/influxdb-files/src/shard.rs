@@ -4,11 +4,11 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use crate::backup::Chain;
-use crate::files::Files;
-use crate::schema::{KnownShard, shard_directory};
-use crate::series::Series;
-use crate::{Damage, Error, Reason, Rows, directory};
+use crate::backup::ArchiveChain;
+use crate::files::ShardFiles;
+use crate::schema::{ShardMeta, shard_directory};
+use crate::series::SeriesReader;
+use crate::{Corruption, CorruptionKind, Error, SeriesRows, directory};
 
 /// A shard that InfluxDB lists. It may be empty.
 #[derive(Debug, Clone)]
@@ -25,33 +25,36 @@ pub struct Shard {
     /// that an option of the backup may have caused. Unless it was never written to, reading it fails with
     /// [`Error::ShardMissing`].
     pub has_files: bool,
-    pub(crate) place: Place,
+    pub(crate) location: ShardLocation,
 }
 
 /// Where the files of a shard are.
 #[derive(Debug, Clone)]
-pub(crate) enum Place {
+pub(crate) enum ShardLocation {
     Directories {
         data: PathBuf,
         wal: PathBuf,
     },
-    Archives(Chain),
+    Archives(ArchiveChain),
     NeverWritten,
     /// With the path at which its files should be.
     Missing(PathBuf),
 }
 
 impl Shard {
-    pub(crate) fn new(known: &KnownShard, bytes: u64, place: Place) -> Self {
+    pub(crate) fn new(meta: &ShardMeta, bytes: u64, location: ShardLocation) -> Self {
         Self {
-            database: known.database.clone(),
-            policy: known.policy.clone(),
-            id: known.id,
-            start: known.start,
-            end: known.end,
+            database: meta.database.clone(),
+            policy: meta.policy.clone(),
+            id: meta.id,
+            start: meta.start,
+            end: meta.end,
             bytes,
-            has_files: !matches!(place, Place::NeverWritten | Place::Missing(_)),
-            place,
+            has_files: !matches!(
+                location,
+                ShardLocation::NeverWritten | ShardLocation::Missing(_)
+            ),
+            location,
         }
     }
 
@@ -66,24 +69,26 @@ impl Shard {
     /// # Errors
     /// When files are missing or cannot be opened or unpacked, when a compressed archive is corrupt, or when a running
     /// InfluxDB changes files meanwhile. Where the rest can be read, corruption is an item of the iterator instead.
-    pub fn read(&self) -> Result<Pieces, Error> {
-        let (files, path) = match &self.place {
-            Place::Directories { data, wal } => (directory::open_shard(data, wal)?, data.as_path()),
-            Place::Archives(chain) => {
+    pub fn read(&self) -> Result<ShardBatches, Error> {
+        let (files, path) = match &self.location {
+            ShardLocation::Directories { data, wal } => {
+                (directory::open_shard(data, wal)?, data.as_path())
+            }
+            ShardLocation::Archives(chain) => {
                 let directory = shard_directory(&self.database, &self.policy, self.id);
                 (chain.unpack(&directory)?, chain.path())
             }
-            Place::NeverWritten => (Files::default(), Path::new("")),
-            Place::Missing(path) => {
+            ShardLocation::NeverWritten => (ShardFiles::default(), Path::new("")),
+            ShardLocation::Missing(path) => {
                 let (id, path) = (self.id, path.clone());
                 return Err(Error::ShardMissing { id, path });
             }
         };
-        Ok(Pieces {
+        Ok(ShardBatches {
             files,
             series: None,
             path: path.to_path_buf(),
-            times: Some(self.start..self.end),
+            time_range: Some(self.start..self.end),
         })
     }
 }
@@ -91,16 +96,16 @@ impl Shard {
 /// The points of a shard in batches of bounded size. A long series comes in several batches, sorted by time. Keys
 /// that differ only in needless escapes or in invalid UTF-8 have the same name, so a series may come twice.
 #[derive(Debug)]
-pub struct Pieces {
-    files: Files,
-    series: Option<Series>,
+pub struct ShardBatches {
+    files: ShardFiles,
+    series: Option<SeriesReader>,
     /// For messages.
     path: PathBuf,
     /// The times of the shard. `None` once a point outside of them has been reported.
-    times: Option<Range<i64>>,
+    time_range: Option<Range<i64>>,
 }
 
-impl Pieces {
+impl ShardBatches {
     /// Identifies the contents of the shard without decoding it. It is the same for a data directory and a backup of it,
     /// until the shard is written to or compacted. If a file cannot be read, it equals no other.
     #[must_use]
@@ -112,31 +117,31 @@ impl Pieces {
     }
 
     /// `meta.db` has no checksum, and whoever replaces a shard relies on its times.
-    fn check_times(&mut self, rows: &Rows) {
+    fn check_times(&mut self, rows: &SeriesRows) {
         let (Some(first), Some(last)) = (rows.times.first(), rows.times.last()) else {
             return;
         };
         let is_outside = |times: &mut Range<i64>| !times.contains(first) || !times.contains(last);
-        if self.times.take_if(is_outside).is_some() {
-            self.files.damages.push_back(Damage {
+        if self.time_range.take_if(is_outside).is_some() {
+            self.files.corruptions.push_back(Corruption {
                 times: Some((*first, *last)),
-                ..Damage::of_file(self.path.clone(), Reason::OutsideShard)
+                ..Corruption::for_file(self.path.clone(), CorruptionKind::OutsideShard)
             });
         }
     }
 }
 
-impl Iterator for Pieces {
-    type Item = Result<Rows, Damage>;
+impl Iterator for ShardBatches {
+    type Item = Result<SeriesRows, Corruption>;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(damage) = self.files.damages.pop_front() {
-                return Some(Err(damage));
+            if let Some(corruption) = self.files.corruptions.pop_front() {
+                return Some(Err(corruption));
             }
             let Some(series) = &mut self.series else {
-                self.series = Series::take(&mut self.files);
-                if self.series.is_none() && self.files.damages.is_empty() {
+                self.series = SeriesReader::take(&mut self.files);
+                if self.series.is_none() && self.files.corruptions.is_empty() {
                     return None;
                 }
                 continue;

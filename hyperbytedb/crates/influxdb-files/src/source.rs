@@ -8,25 +8,25 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use crate::{Error, backup};
-use config::Config;
+use config::InfluxConfig;
 
 const CONFIG_NAME: &str = "influxdb.conf";
 const SYSTEM_CONFIG: &str = "/etc/influxdb/influxdb.conf";
 
 /// What the user says about a source besides its path.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Options {
+pub struct FindOptions {
     /// The WAL directory, where it is not the one that influxdb.conf names or the one beside `meta`.
     pub wal_dir: Option<PathBuf>,
     /// The influxdb.conf of the server.
     pub config: Option<PathBuf>,
     /// Where shards of a backup are unpacked. The default is the system's temporary directory.
-    pub scratch: Option<PathBuf>,
+    pub scratch_dir: Option<PathBuf>,
 }
 
 /// Where an InfluxDB keeps its files, or where a backup is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Source {
+pub enum InfluxSource {
     /// The directories that influxdb.conf names: `[meta] dir`, `[data] dir` and `[data] wal-dir`.
     Directories {
         meta: PathBuf,
@@ -35,10 +35,10 @@ pub enum Source {
     },
     /// The output of `influxd backup`, with `-portable` or without. Shards are unpacked into `scratch` while they
     /// are read.
-    Backup { path: PathBuf, scratch: PathBuf },
+    Backup { path: PathBuf, scratch_dir: PathBuf },
 }
 
-impl Source {
+impl InfluxSource {
     /// Recognizes what is at a path: a backup, an influxdb.conf, the directory with `meta`, `data` and `wal` in it, or
     /// one of these three.
     ///
@@ -47,14 +47,14 @@ impl Source {
     ///
     /// # Errors
     /// When nothing of an InfluxDB 1.x is there, it cannot be read, or an option does not apply to it.
-    pub fn find(path: &Path, options: &Options) -> Result<Self, Error> {
+    pub fn find(path: &Path, options: &FindOptions) -> Result<Self, Error> {
         let path = fs::canonicalize(path).map_err(Error::read(path))?;
         if path.is_file() {
             return Self::from_config_file(path, options);
         }
         let root = find_root(&path)?;
         if root.is_none() {
-            later_versions::refuse(&path)?;
+            later_versions::reject(&path)?;
         }
         if backup::is_backup(&path)? {
             return Self::from_backup(path, options);
@@ -62,7 +62,7 @@ impl Source {
         let base = root.as_deref().unwrap_or(&path);
         let directories = [path.clone(), base.join("meta"), base.join("data")];
         let config = match &options.config {
-            Some(file) => Some(Config::read_for(file, &directories)?),
+            Some(file) => Some(InfluxConfig::read_for(file, &directories)?),
             None => discover_config(&path, &directories),
         };
         match (config, root) {
@@ -76,7 +76,7 @@ impl Source {
         }
     }
 
-    fn from_config_file(path: PathBuf, options: &Options) -> Result<Self, Error> {
+    fn from_config_file(path: PathBuf, options: &FindOptions) -> Result<Self, Error> {
         if let Some(other) = &options.config
             && fs::canonicalize(other).map_err(Error::read(other))? != path
         {
@@ -86,29 +86,32 @@ impl Source {
                 kind: "a configuration file itself",
             });
         }
-        Config::read(&path)?.into_source(None, options)
+        InfluxConfig::read(&path)?.into_source(None, options)
     }
 
-    fn from_backup(path: PathBuf, options: &Options) -> Result<Self, Error> {
-        let given = [
+    fn from_backup(path: PathBuf, options: &FindOptions) -> Result<Self, Error> {
+        let unused_options = [
             options.wal_dir.as_ref().map(|_| "a WAL directory"),
             options.config.as_ref().map(|_| "an influxdb.conf"),
         ];
-        if let Some(option) = given.into_iter().flatten().next() {
+        if let Some(option) = unused_options.into_iter().flatten().next() {
             let kind = "a backup";
             return Err(Error::UnusedOption { option, path, kind });
         }
-        let scratch = options.scratch.clone().unwrap_or_else(std::env::temp_dir);
-        Ok(Self::Backup { path, scratch })
+        let scratch_dir = options
+            .scratch_dir
+            .clone()
+            .unwrap_or_else(std::env::temp_dir);
+        Ok(Self::Backup { path, scratch_dir })
     }
 }
 
 /// The directory with `meta/meta.db` in it.
 fn find_root(path: &Path) -> Result<Option<PathBuf>, Error> {
-    let is_part = ["meta", "data", "wal"]
+    let is_subdirectory = ["meta", "data", "wal"]
         .iter()
         .any(|name| path.ends_with(name));
-    for root in path.ancestors().take(1 + usize::from(is_part)) {
+    for root in path.ancestors().take(1 + usize::from(is_subdirectory)) {
         if metadata(&root.join("meta/meta.db"))?.is_some() {
             return Ok(Some(root.to_path_buf()));
         }
@@ -118,13 +121,13 @@ fn find_root(path: &Path) -> Result<Option<PathBuf>, Error> {
 
 /// An influxdb.conf at a usual location that describes one of `directories`. One that cannot be read is ignored:
 /// if the WAL is elsewhere, each shard reports that its WAL directory is missing.
-fn discover_config(path: &Path, directories: &[PathBuf]) -> Option<Config> {
+fn discover_config(path: &Path, directories: &[PathBuf]) -> Option<InfluxConfig> {
     let nearby = path
         .ancestors()
         .take(2)
         .map(|parent| parent.join(CONFIG_NAME));
     let mut files = nearby.chain([PathBuf::from(SYSTEM_CONFIG)]);
-    files.find_map(|file| Config::read_for(&file, directories).ok())
+    files.find_map(|file| InfluxConfig::read_for(&file, directories).ok())
 }
 
 /// `None` if nothing is at the path. Unlike `Path::exists`, it does not treat a permission error as absence.

@@ -5,7 +5,7 @@ use std::io::{BufRead, ErrorKind, Read};
 
 use flate2::bufread::MultiGzDecoder;
 
-use crate::Reason;
+use crate::CorruptionKind;
 use crate::fingerprint::Fingerprint;
 
 const VERSION_2: [u8; 4] = 0x1502_u32.to_be_bytes();
@@ -13,59 +13,59 @@ const VERSION_3: [u8; 4] = 0x1503_u32.to_be_bytes();
 const VERSION_4: [u8; 4] = 0x1504_u32.to_be_bytes();
 
 /// The maximum total size of the keys in one file.
-const MOST_BYTES: usize = 1 << 30;
+const MAX_KEY_BYTES: usize = 1 << 30;
 
 /// Ranges of time by key. They are held in memory: the key and 24 bytes for each.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Tombstones {
     keys: Vec<u8>,
     /// In the order of keys, then of starts.
-    deleted: Vec<Deleted>,
+    entries: Vec<Tombstone>,
 }
 
 #[derive(Debug, Clone)]
-struct Deleted {
+struct Tombstone {
     /// The offset of the key in `keys`.
-    start: u32,
-    length: u16,
+    key_offset: u32,
+    key_length: u16,
     min: i64,
     max: i64,
 }
 
 impl Tombstones {
     /// Reads a file of tombstones. Those before any corruption are valid.
-    pub fn read(mut file: impl BufRead) -> (Self, Option<Reason>) {
+    pub fn read(mut file: impl BufRead) -> (Self, Option<CorruptionKind>) {
         let mut tombstones = Self::default();
         let result = tombstones.read_file(&mut file);
-        let Self { keys, deleted } = &mut tombstones;
-        deleted.sort_unstable_by(|a, b| (a.key(keys), a.min).cmp(&(b.key(keys), b.min)));
+        let Self { keys, entries } = &mut tombstones;
+        entries.sort_unstable_by(|a, b| (a.key(keys), a.min).cmp(&(b.key(keys), b.min)));
         (tombstones, result.err())
     }
 
     /// The ranges of time that are deleted from a key, in the order of their starts. Both ends are deleted, too.
-    pub fn of(&self, key: &[u8]) -> Vec<(i64, i64)> {
+    pub fn ranges_for(&self, key: &[u8]) -> Vec<(i64, i64)> {
         let start = self
-            .deleted
-            .partition_point(|deleted| deleted.key(&self.keys) < key);
-        self.deleted[start..]
+            .entries
+            .partition_point(|tombstone| tombstone.key(&self.keys) < key);
+        self.entries[start..]
             .iter()
-            .take_while(|deleted| deleted.key(&self.keys) == key)
-            .map(|deleted| (deleted.min, deleted.max))
+            .take_while(|tombstone| tombstone.key(&self.keys) == key)
+            .map(|tombstone| (tombstone.min, tombstone.max))
             .collect()
     }
 
     pub fn add_to(&self, fingerprint: &mut Fingerprint) {
-        for deleted in &self.deleted {
-            fingerprint.add(deleted.key(&self.keys));
+        for tombstone in &self.entries {
+            fingerprint.add(tombstone.key(&self.keys));
             fingerprint.add(
-                [deleted.min, deleted.max]
+                [tombstone.min, tombstone.max]
                     .map(i64::to_le_bytes)
                     .as_flattened(),
             );
         }
     }
 
-    fn read_file(&mut self, file: &mut impl BufRead) -> Result<(), Reason> {
+    fn read_file(&mut self, file: &mut impl BufRead) -> Result<(), CorruptionKind> {
         let mut version = Vec::new();
         file.take(4).read_to_end(&mut version)?;
         match <[u8; 4]>::try_from(version.as_slice()) {
@@ -74,14 +74,14 @@ impl Tombstones {
             // The fourth version is the third with several members.
             Ok(VERSION_3 | VERSION_4) => self.read_records(MultiGzDecoder::new(file)),
             // The first version is text, so this is a later one with a corrupt header.
-            _ if version.contains(&0) => Err(Reason::Encoding),
+            _ if version.contains(&0) => Err(CorruptionKind::InvalidEncoding),
             // Also an empty file, which an old InfluxDB bug left behind.
             _ => self.read_lines(version.chain(file)),
         }
     }
 
     /// A key on each line, deleted at all times.
-    fn read_lines(&mut self, file: impl BufRead) -> Result<(), Reason> {
+    fn read_lines(&mut self, file: impl BufRead) -> Result<(), CorruptionKind> {
         for line in file.split(b'\n') {
             let line = line?;
             let key = line.strip_suffix(b"\r").unwrap_or(&line);
@@ -93,35 +93,36 @@ impl Tombstones {
     }
 
     /// The length of a key, the key, and the first and the last time.
-    fn read_records(&mut self, mut file: impl Read) -> Result<(), Reason> {
+    fn read_records(&mut self, mut file: impl Read) -> Result<(), CorruptionKind> {
         let mut key = Vec::new();
         loop {
             let mut length = [0; 4];
             // End of file is valid only between records.
-            if file.read(&mut length[..1]).map_err(compressed)? == 0 {
+            if file.read(&mut length[..1]).map_err(gzip_reason)? == 0 {
                 return Ok(());
             }
-            file.read_exact(&mut length[1..]).map_err(compressed)?;
+            file.read_exact(&mut length[1..]).map_err(gzip_reason)?;
             // No TSM file has longer keys.
-            let length = u16::try_from(u32::from_be_bytes(length)).map_err(|_| Reason::TooMuch)?;
+            let length =
+                u16::try_from(u32::from_be_bytes(length)).map_err(|_| CorruptionKind::TooLarge)?;
             key.resize(usize::from(length), 0);
-            file.read_exact(&mut key).map_err(compressed)?;
+            file.read_exact(&mut key).map_err(gzip_reason)?;
             let mut range = [[0; 8]; 2];
             file.read_exact(range.as_flattened_mut())
-                .map_err(compressed)?;
+                .map_err(gzip_reason)?;
             let [min, max] = range.map(i64::from_be_bytes);
             self.add(&key, min, max)?;
         }
     }
 
-    fn add(&mut self, key: &[u8], min: i64, max: i64) -> Result<(), Reason> {
-        if self.keys.len() + key.len() > MOST_BYTES {
-            return Err(Reason::TooMuch);
+    fn add(&mut self, key: &[u8], min: i64, max: i64) -> Result<(), CorruptionKind> {
+        if self.keys.len() + key.len() > MAX_KEY_BYTES {
+            return Err(CorruptionKind::TooLarge);
         }
-        let length = u16::try_from(key.len()).map_err(|_| Reason::TooMuch)?;
-        self.deleted.push(Deleted {
-            start: self.keys.len() as u32,
-            length,
+        let key_length = u16::try_from(key.len()).map_err(|_| CorruptionKind::TooLarge)?;
+        self.entries.push(Tombstone {
+            key_offset: self.keys.len() as u32,
+            key_length,
             min,
             max,
         });
@@ -130,15 +131,15 @@ impl Tombstones {
     }
 }
 
-impl Deleted {
+impl Tombstone {
     fn key<'a>(&self, keys: &'a [u8]) -> &'a [u8] {
-        &keys[self.start as usize..][..usize::from(self.length)]
+        &keys[self.key_offset as usize..][..usize::from(self.key_length)]
     }
 }
 
-fn compressed(error: std::io::Error) -> Reason {
+fn gzip_reason(error: std::io::Error) -> CorruptionKind {
     match error.kind() {
-        ErrorKind::InvalidInput | ErrorKind::InvalidData => Reason::Compression,
+        ErrorKind::InvalidInput | ErrorKind::InvalidData => CorruptionKind::DecompressionFailed,
         _ => error.into(),
     }
 }
@@ -159,44 +160,44 @@ mod tests {
     }
 
     #[test]
-    fn each_version_is_read() {
+    fn all_format_versions_are_read() {
         let records = [record("b#!~#v", -5, 9), record("a#!~#v", 1, 2)].concat();
-        let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        packed.write_all(&records).expect("records");
-        let packed = packed.finish().expect("compressed records");
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(&records).expect("records");
+        let compressed = encoder.finish().expect("compressed records");
         let files = [
             [&VERSION_2[..], &records].concat(),
-            [&VERSION_3[..], &packed].concat(),
+            [&VERSION_3[..], &compressed].concat(),
             encode::tombstones(&[("b#!~#v", -5, 9), ("a#!~#v", 1, 2)]),
         ];
         for file in files {
-            let (tombstones, damage) = Tombstones::read(&file[..]);
-            assert_eq!(damage, None);
-            assert_eq!(tombstones.of(b"b#!~#v"), [(-5, 9)]);
-            assert_eq!(tombstones.of(b"a#!~#v"), [(1, 2)]);
-            assert_eq!(tombstones.of(b"a#!~#"), []);
+            let (tombstones, corruption) = Tombstones::read(&file[..]);
+            assert_eq!(corruption, None);
+            assert_eq!(tombstones.ranges_for(b"b#!~#v"), [(-5, 9)]);
+            assert_eq!(tombstones.ranges_for(b"a#!~#v"), [(1, 2)]);
+            assert_eq!(tombstones.ranges_for(b"a#!~#"), []);
         }
-        let (tombstones, damage) = Tombstones::read(&b"b#!~#v\n\na\n"[..]);
-        assert_eq!(damage, None);
-        assert_eq!(tombstones.of(b"b#!~#v"), [ALL]);
-        assert_eq!(tombstones.of(b"a"), [ALL]);
+        let (tombstones, corruption) = Tombstones::read(&b"b#!~#v\n\na\n"[..]);
+        assert_eq!(corruption, None);
+        assert_eq!(tombstones.ranges_for(b"b#!~#v"), [ALL]);
+        assert_eq!(tombstones.ranges_for(b"a"), [ALL]);
     }
 
     #[test]
-    fn an_empty_file_deletes_nothing() {
+    fn empty_file_deletes_nothing() {
         for file in [&b""[..], &VERSION_2, &VERSION_3, &VERSION_4] {
-            let (tombstones, damage) = Tombstones::read(file);
-            assert_eq!((tombstones.deleted.len(), damage), (0, None));
+            let (tombstones, corruption) = Tombstones::read(file);
+            assert_eq!((tombstones.entries.len(), corruption), (0, None));
         }
     }
 
     #[test]
-    fn what_stands_before_damage_is_valid() {
+    fn tombstones_before_corruption_are_retained() {
         let mut file = encode::tombstones(&[("a#!~#v", 1, 2), ("b#!~#v", 3, 4)]);
         let last = file.len() - 20;
         file[last] ^= 0x55;
-        let (tombstones, damage) = Tombstones::read(&file[..]);
-        assert!(damage.is_some());
-        assert_eq!(tombstones.of(b"a#!~#v"), [(1, 2)]);
+        let (tombstones, corruption) = Tombstones::read(&file[..]);
+        assert!(corruption.is_some());
+        assert_eq!(tombstones.ranges_for(b"a#!~#v"), [(1, 2)]);
     }
 }

@@ -10,17 +10,17 @@ use std::path::{Path, PathBuf};
 use crate::fingerprint::Fingerprint;
 use crate::read_ahead::ReadAhead;
 use crate::tombstones::Tombstones;
-use crate::{Damage, Reason};
-use index::{Entry, Index};
+use crate::{Corruption, CorruptionKind};
+use index::{IndexCursor, IndexEntry};
 
 const MAGIC: [u8; 5] = [0x16, 0xd1, 0x16, 0xd1, 1];
 
 /// Blocks above this size are allocated only after their checksum has been verified.
-const LARGE: u32 = 16 << 20;
+const LARGE_BLOCK_BYTES: u32 = 16 << 20;
 
 /// A fingerprint covers this many bytes of blocks, in so many samples if there are more.
 const SAMPLED_BYTES: u64 = 1 << 20;
-const SAMPLES: u64 = 16;
+const SAMPLE_COUNT: u64 = 16;
 
 #[derive(Debug)]
 pub(crate) struct TsmFile {
@@ -32,7 +32,7 @@ pub(crate) struct TsmFile {
     blocks: ReadAhead,
     /// Where the blocks end and the index begins.
     blocks_end: u64,
-    pub index: Index,
+    pub index: IndexCursor,
     pub tombstones: Tombstones,
 }
 
@@ -42,10 +42,10 @@ impl TsmFile {
         file: File,
         modified: u64,
         tombstones: Tombstones,
-    ) -> Result<Self, Damage> {
+    ) -> Result<Self, Corruption> {
         let (start, end) = match index_range(&file) {
             Ok(range) => range,
-            Err(reason) => return Err(Damage::of_file(path, reason)),
+            Err(reason) => return Err(Corruption::for_file(path, reason)),
         };
         Ok(Self {
             path,
@@ -53,7 +53,7 @@ impl TsmFile {
             modified,
             blocks: ReadAhead::default(),
             blocks_end: start,
-            index: Index::new(start, end),
+            index: IndexCursor::new(start, end),
             tombstones,
         })
     }
@@ -68,8 +68,8 @@ impl TsmFile {
             ranges.push((0, self.blocks_end));
         } else {
             fingerprint.add(&self.modified.to_le_bytes());
-            let starts = (0..SAMPLES).map(|sample| self.blocks_end / SAMPLES * sample);
-            ranges.extend(starts.map(|start| (start, start + SAMPLED_BYTES / SAMPLES)));
+            let starts = (0..SAMPLE_COUNT).map(|sample| self.blocks_end / SAMPLE_COUNT * sample);
+            ranges.extend(starts.map(|start| (start, start + SAMPLED_BYTES / SAMPLE_COUNT)));
         }
         let mut buffer = vec![0; 1 << 16];
         for (start, end) in ranges {
@@ -83,8 +83,8 @@ impl TsmFile {
     }
 
     /// Moves to the next key of the index. After corruption there is none.
-    pub fn next_key(&mut self) -> Result<(), Damage> {
-        self.index.advance(&self.file).map_err(|reason| Damage {
+    pub fn next_key(&mut self) -> Result<(), Corruption> {
+        self.index.advance(&self.file).map_err(|reason| Corruption {
             file: self.path.clone(),
             key: String::new(),
             offset: self.index.start(),
@@ -94,49 +94,49 @@ impl TsmFile {
     }
 
     /// The next entries of a key, from `start` on.
-    fn entries(&self, start: u64, count: u16) -> Result<Vec<Entry>, Reason> {
-        let mut bytes = vec![0; usize::from(count) * Entry::SIZE];
+    fn read_entries(&self, start: u64, count: u16) -> Result<Vec<IndexEntry>, CorruptionKind> {
+        let mut bytes = vec![0; usize::from(count) * IndexEntry::SIZE];
         self.file.read_exact_at(&mut bytes, start)?;
-        Ok(Entry::read_all(&bytes).collect())
+        Ok(IndexEntry::read_all(&bytes).collect())
     }
 
     /// Reads a block, verifies its checksum, and returns it without the checksum.
-    pub fn block(&mut self, entry: &Entry) -> Result<&[u8], Reason> {
+    pub fn read_block(&mut self, entry: &IndexEntry) -> Result<&[u8], CorruptionKind> {
         let end = entry.offset.checked_add(u64::from(entry.size));
         if entry.size <= 4 || end.is_none_or(|end| end > self.blocks_end) {
-            return Err(Reason::Place);
+            return Err(CorruptionKind::OutOfBounds);
         }
-        if entry.size > LARGE {
-            self.check(entry)?;
+        if entry.size > LARGE_BLOCK_BYTES {
+            self.verify_checksum(entry)?;
         }
         let size = u64::from(entry.size);
         let bytes = self
             .blocks
             .get(&self.file, entry.offset, size, self.blocks_end)?;
-        let (checksum, block) = bytes.split_first_chunk().ok_or(Reason::Short)?;
+        let (checksum, block) = bytes.split_first_chunk().ok_or(CorruptionKind::Truncated)?;
         if crc32fast::hash(block) != u32::from_be_bytes(*checksum) {
-            return Err(Reason::Checksum);
+            return Err(CorruptionKind::ChecksumMismatch);
         }
         Ok(block)
     }
 
     /// Verifies the checksum of a large block in chunks.
-    fn check(&self, entry: &Entry) -> Result<(), Reason> {
+    fn verify_checksum(&self, entry: &IndexEntry) -> Result<(), CorruptionKind> {
         let mut checksum = [0; 4];
         self.file.read_exact_at(&mut checksum, entry.offset)?;
         let mut hasher = crc32fast::Hasher::new();
         let (mut start, end) = (entry.offset + 4, entry.offset + u64::from(entry.size));
-        let mut part = vec![0; 1 << 20];
+        let mut chunk = vec![0; 1 << 20];
         while start < end {
-            let length = part.len().min((end - start) as usize);
-            self.file.read_exact_at(&mut part[..length], start)?;
-            hasher.update(&part[..length]);
+            let length = chunk.len().min((end - start) as usize);
+            self.file.read_exact_at(&mut chunk[..length], start)?;
+            hasher.update(&chunk[..length]);
             start += length as u64;
         }
         if hasher.finalize() == u32::from_be_bytes(checksum) {
             Ok(())
         } else {
-            Err(Reason::Checksum)
+            Err(CorruptionKind::ChecksumMismatch)
         }
     }
 }
@@ -174,16 +174,16 @@ impl TsmId {
 }
 
 /// Where the index starts and ends. The last eight bytes of the file say where it starts.
-fn index_range(file: &File) -> Result<(u64, u64), Reason> {
+fn index_range(file: &File) -> Result<(u64, u64), CorruptionKind> {
     let length = file.metadata()?.len();
-    let end = length.checked_sub(8).ok_or(Reason::NotTsm)?;
+    let end = length.checked_sub(8).ok_or(CorruptionKind::NotTsm)?;
     let mut magic = [0; 5];
     file.read_exact_at(&mut magic, 0)?;
     let mut start = [0; 8];
     file.read_exact_at(&mut start, end)?;
     let start = u64::from_be_bytes(start);
     if magic != MAGIC || start < MAGIC.len() as u64 || start > end {
-        return Err(Reason::NotTsm);
+        return Err(CorruptionKind::NotTsm);
     }
     Ok((start, end))
 }

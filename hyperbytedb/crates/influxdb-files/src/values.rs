@@ -85,7 +85,7 @@ impl Values {
     }
 
     /// The number of bytes of all strings.
-    pub(crate) fn text_size(&self) -> usize {
+    pub(crate) fn string_bytes(&self) -> usize {
         match self {
             Self::String(strings) => strings.data.len(),
             _ => 0,
@@ -111,11 +111,17 @@ impl Values {
     /// Appends a part of other values, which must have the same type.
     pub(crate) fn append(&mut self, other: &Self, range: Range<usize>) {
         match (self, other) {
-            (Self::Float(own), Self::Float(other)) => own.extend_from_slice(&other[range]),
-            (Self::Integer(own), Self::Integer(other)) => own.extend_from_slice(&other[range]),
-            (Self::Boolean(own), Self::Boolean(other)) => own.extend_from_slice(&other[range]),
-            (Self::Unsigned(own), Self::Unsigned(other)) => own.extend_from_slice(&other[range]),
-            (Self::String(own), Self::String(other)) => own.append(other, range),
+            (Self::Float(values), Self::Float(other)) => values.extend_from_slice(&other[range]),
+            (Self::Integer(values), Self::Integer(other)) => {
+                values.extend_from_slice(&other[range])
+            }
+            (Self::Boolean(values), Self::Boolean(other)) => {
+                values.extend_from_slice(&other[range])
+            }
+            (Self::Unsigned(values), Self::Unsigned(other)) => {
+                values.extend_from_slice(&other[range])
+            }
+            (Self::String(values), Self::String(other)) => values.append(other, range),
             _ => unreachable!("each type of a field has a column of its own"),
         }
     }
@@ -132,7 +138,7 @@ impl Default for Strings {
 
 impl Strings {
     /// The maximum total size of all strings: the range of an offset.
-    pub(crate) const MOST_BYTES: usize = i32::MAX as usize;
+    pub(crate) const MAX_BYTES: usize = i32::MAX as usize;
 
     /// The number of strings.
     pub fn len(&self) -> usize {
@@ -166,11 +172,11 @@ impl Strings {
 
     fn append(&mut self, other: &Self, range: Range<usize>) {
         let (start, end) = (other.offsets[range.start], other.offsets[range.end]);
-        let moved = self.data.len() as i32 - start;
+        let shift = self.data.len() as i32 - start;
         self.data
             .push_str(&other.data[start as usize..end as usize]);
         let offsets = &other.offsets[range.start + 1..=range.end];
         self.offsets
-            .extend(offsets.iter().map(|offset| offset + moved));
+            .extend(offsets.iter().map(|offset| offset + shift));
     }
 }

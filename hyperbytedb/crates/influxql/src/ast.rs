@@ -86,7 +86,7 @@ pub enum Statement {
         module: Option<String>,
     },
     ShowFieldKeyCardinality(ShowCardinality),
-    ShowFieldKeys(Show),
+    ShowFieldKeys(ShowClauses),
     ShowGrants {
         user: String,
     },
@@ -96,7 +96,7 @@ pub enum Statement {
     ShowRetentionPolicies {
         database: Option<String>,
     },
-    ShowSeries(Show),
+    ShowSeries(ShowClauses),
     ShowSeriesCardinality(ShowCardinality),
     ShowShardGroups,
     ShowShards,
@@ -138,7 +138,7 @@ pub struct Field {
     pub expr: Expr,
     pub alias: Option<String>,
     /// `AS *`: each column has the name of its field.
-    pub keeps_names: bool,
+    pub keep_field_names: bool,
 }
 
 /// An item of the `FROM` clause.
@@ -329,7 +329,7 @@ pub enum MeasurementChange {
 #[derive(Debug, Clone, PartialEq)]
 pub struct AlterField {
     pub name: String,
-    /// One of [`DataType::OF_FIELDS`].
+    /// One of [`DataType::FIELD_TYPES`].
     pub data_type: DataType,
     /// Accept that the cast changes or hides values.
     pub force: bool,
@@ -366,7 +366,7 @@ pub struct CreateSubscription {
     pub name: String,
     pub database: String,
     pub retention_policy: String,
-    /// `ALL` or `ANY`.
+    /// `ALL` or `MATCH_ALL_REGEX`.
     pub mode: String,
     pub destinations: Vec<String>,
 }
@@ -404,7 +404,7 @@ pub struct DeleteSeries {
 
 /// The clauses that `SHOW SERIES` and `SHOW FIELD KEYS` share.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Show {
+pub struct ShowClauses {
     pub database: Option<String>,
     pub sources: Vec<Source>,
     pub condition: Option<Expr>,
@@ -425,7 +425,7 @@ pub enum TagKeyFilter {
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct ShowTagKeys {
-    pub show: Show,
+    pub show: ShowClauses,
     /// Since InfluxDB 1.9.
     pub key: Option<TagKeyFilter>,
     pub slimit: u64,
@@ -434,7 +434,7 @@ pub struct ShowTagKeys {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ShowTagValues {
-    pub show: Show,
+    pub show: ShowClauses,
     pub key: TagKeyFilter,
 }
 
@@ -515,14 +515,14 @@ impl BinaryOp {
     }
 
     /// Returns true if the right side must be a regular expression.
-    pub fn takes_regex(self) -> bool {
+    pub fn expects_regex(self) -> bool {
         matches!(self, BinaryOp::EqRegex | BinaryOp::NotEqRegex)
     }
 }
 
 impl DataType {
     /// The types that a field can have.
-    pub const OF_FIELDS: [Self; 5] = [
+    pub const FIELD_TYPES: [Self; 5] = [
         Self::Float,
         Self::Integer,
         Self::Unsigned,

@@ -3,27 +3,27 @@
 //! A chain such as `host = 'a' OR host = 'b' OR …` may have any number of terms. It becomes a balanced tree, whose
 //! depth grows with the logarithm of its length, so visiting, cloning, printing and dropping it need little stack.
 //! (Both operators are associative; the printed text is the same.) All other operators are left-associative and count
-//! towards [`DEPTH_MAX`].
+//! towards [`MAX_EXPR_DEPTH`].
 
 use crate::ast::{BinaryOp, Expr};
 
 /// The maximum depth of an expression tree that the parser accepts, counting nested operators, parentheses and calls.
 /// Each level takes at least two bytes of text, and a few hundred bytes of stack while it is visited.
-pub const DEPTH_MAX: usize = 50_000;
+pub const MAX_EXPR_DEPTH: usize = 50_000;
 
 /// An expression and the depth of its tree.
-pub(crate) struct Sized {
+pub(crate) struct ExprWithDepth {
     pub(crate) expr: Expr,
     pub(crate) depth: usize,
 }
 
-impl Sized {
+impl ExprWithDepth {
     pub(crate) fn leaf(expr: Expr) -> Self {
-        Sized { expr, depth: 1 }
+        ExprWithDepth { expr, depth: 1 }
     }
 
-    pub(crate) fn joined(self, op: BinaryOp, right: Sized) -> Self {
-        Sized {
+    pub(crate) fn join(self, op: BinaryOp, right: ExprWithDepth) -> Self {
+        ExprWithDepth {
             depth: self.depth.max(right.depth) + 1,
             expr: Expr::Binary {
                 op,
@@ -33,8 +33,8 @@ impl Sized {
         }
     }
 
-    pub(crate) fn within(self, wrap: impl FnOnce(Expr) -> Expr) -> Self {
-        Sized {
+    pub(crate) fn wrap(self, wrap: impl FnOnce(Expr) -> Expr) -> Self {
+        ExprWithDepth {
             depth: self.depth + 1,
             expr: wrap(self.expr),
         }
@@ -42,22 +42,22 @@ impl Sized {
 }
 
 /// Joins the terms in pairs until one is left. `terms` must not be empty; an empty list yields `true`.
-pub(crate) fn balance(op: BinaryOp, terms: Vec<Sized>) -> Sized {
+pub(crate) fn balance(op: BinaryOp, terms: Vec<ExprWithDepth>) -> ExprWithDepth {
     let mut level = terms;
     while level.len() > 1 {
-        let mut joined = Vec::with_capacity(level.len().div_ceil(2));
-        let mut rest = level.into_iter();
-        while let Some(left) = rest.next() {
-            joined.push(match rest.next() {
-                Some(right) => left.joined(op, right),
+        let mut next_level = Vec::with_capacity(level.len().div_ceil(2));
+        let mut remaining = level.into_iter();
+        while let Some(left) = remaining.next() {
+            next_level.push(match remaining.next() {
+                Some(right) => left.join(op, right),
                 None => left,
             });
         }
-        level = joined;
+        level = next_level;
     }
     level
         .pop()
-        .unwrap_or_else(|| Sized::leaf(Expr::Boolean(true)))
+        .unwrap_or_else(|| ExprWithDepth::leaf(Expr::Boolean(true)))
 }
 
 impl Expr {
@@ -66,7 +66,7 @@ impl Expr {
         if terms.is_empty() {
             return None;
         }
-        let terms = terms.into_iter().map(Sized::leaf).collect();
+        let terms = terms.into_iter().map(ExprWithDepth::leaf).collect();
         Some(balance(op, terms).expr)
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use crate::ast::{Expr, Field, SelectStatement};
-use crate::depth::deeper;
+use crate::depth::ensure_stack;
 use crate::reduce::reduce_field;
 
 /// The names of the columns of a `SELECT`, starting with `time` or its alias.
@@ -13,12 +13,12 @@ use crate::reduce::reduce_field;
 /// add a column for each tag that they name, unless there is an `INTO` clause. Wildcards must have been expanded,
 /// because they have no name themselves.
 pub fn column_names(select: &SelectStatement) -> Vec<String> {
-    let mut time = "time";
+    let mut time_column = "time";
     let mut columns: Vec<(Option<&str>, String)> = Vec::new();
     // Constants are folded first: `sin(1) + sin(v)` is named `sin`.
     for field in &select.fields {
         if matches!(&field.expr, Expr::VarRef { name, .. } if name == "time") {
-            time = field.alias.as_deref().unwrap_or(time);
+            time_column = field.alias.as_deref().unwrap_or(time_column);
             continue;
         }
         columns.push((
@@ -30,16 +30,16 @@ pub fn column_names(select: &SelectStatement) -> Vec<String> {
             columns.extend(tags.map(|name| (None, name.to_string())));
         }
     }
-    let mut names = vec![time.to_string()];
+    let mut names = vec![time_column.to_string()];
     names.extend(unique_names(&columns));
     names
 }
 
 /// Makes names unique. Aliases take precedence over generated names.
 fn unique_names(columns: &[(Option<&str>, String)]) -> Vec<String> {
-    let mut used: HashMap<String, usize> = HashMap::new();
+    let mut name_counts: HashMap<String, usize> = HashMap::new();
     for alias in columns.iter().filter_map(|(alias, _)| *alias) {
-        used.insert(alias.to_string(), 1);
+        name_counts.insert(alias.to_string(), 1);
     }
     let mut names = Vec::with_capacity(columns.len());
     for (alias, name) in columns {
@@ -47,19 +47,19 @@ fn unique_names(columns: &[(Option<&str>, String)]) -> Vec<String> {
             names.push((*alias).to_string());
             continue;
         }
-        let mut unique = name.clone();
-        if let Some(mut count) = used.get(name).copied() {
-            unique = loop {
+        let mut unique_name = name.clone();
+        if let Some(mut count) = name_counts.get(name).copied() {
+            unique_name = loop {
                 let candidate = format!("{name}_{count}");
                 count += 1;
-                if !used.contains_key(&candidate) {
+                if !name_counts.contains_key(&candidate) {
                     break candidate;
                 }
             };
-            used.insert(name.clone(), count);
+            name_counts.insert(name.clone(), count);
         }
-        *used.entry(unique.clone()).or_default() += 1;
-        names.push(unique);
+        *name_counts.entry(unique_name.clone()).or_default() += 1;
+        names.push(unique_name);
     }
     names
 }
@@ -88,7 +88,7 @@ impl Field {
 
 fn expr_name(expr: &Expr) -> String {
     match expr {
-        Expr::Paren(inner) => deeper(|| expr_name(inner)),
+        Expr::Paren(inner) => ensure_stack(|| expr_name(inner)),
         Expr::Binary { .. } => {
             let mut names = Vec::new();
             collect_names(expr, &mut names);
@@ -104,12 +104,12 @@ fn collect_names<'a>(expr: &'a Expr, names: &mut Vec<&'a str>) {
     match expr {
         Expr::VarRef { name, .. } | Expr::Call { name, .. } => names.push(name),
         Expr::Binary { lhs, rhs, .. } => {
-            deeper(|| {
+            ensure_stack(|| {
                 collect_names(lhs, names);
                 collect_names(rhs, names);
             });
         }
-        Expr::Paren(inner) => deeper(|| collect_names(inner, names)),
+        Expr::Paren(inner) => ensure_stack(|| collect_names(inner, names)),
         _ => {}
     }
 }
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn as_influxdb_names_them() {
+    fn column_names_match_influxdb() {
         for (text, expected) in [
             (
                 "SELECT v + n, max(v) - min(v) FROM m",

@@ -3,15 +3,15 @@
 
 use crate::ast::Expr;
 
-/// The minimum number of bytes left on the stack. The code between two calls of [`deeper`] needs less.
-const LEFT_MIN: usize = 128 << 10;
+/// The minimum number of bytes left on the stack. The code between two calls of [`ensure_stack`] needs less.
+const STACK_RED_ZONE: usize = 128 << 10;
 /// The size of an additional stack segment, in bytes.
-const PIECE: usize = 2 << 20;
+const STACK_SEGMENT_SIZE: usize = 2 << 20;
 
 /// Runs one step of a recursion over an expression, on a new stack segment if little is left of the current one. Every
 /// function that recurses into subexpressions must do so through this function.
-pub fn deeper<T>(step: impl FnOnce() -> T) -> T {
-    stacker::maybe_grow(LEFT_MIN, PIECE, step)
+pub fn ensure_stack<T>(step: impl FnOnce() -> T) -> T {
+    stacker::maybe_grow(STACK_RED_ZONE, STACK_SEGMENT_SIZE, step)
 }
 
 impl Expr {
@@ -22,10 +22,10 @@ impl Expr {
     }
 
     /// Moves the children that have children themselves into `nested`.
-    fn take_nested(&mut self, into: &mut Vec<Expr>) {
-        let mut take = |part: &mut Expr| {
-            if part.has_parts() {
-                into.push(part.take());
+    fn take_nested(&mut self, nested: &mut Vec<Expr>) {
+        let mut take = |child: &mut Expr| {
+            if child.has_children() {
+                nested.push(child.take());
             }
         };
         match self {
@@ -39,7 +39,7 @@ impl Expr {
         }
     }
 
-    fn has_parts(&self) -> bool {
+    fn has_children(&self) -> bool {
         matches!(
             self,
             Expr::Binary { .. } | Expr::Paren(_) | Expr::Call { .. }
@@ -59,7 +59,7 @@ impl Drop for Expr {
 
 impl Clone for Expr {
     fn clone(&self) -> Expr {
-        let part = |part: &Expr| Box::new(deeper(|| part.clone()));
+        let clone_child = |child: &Expr| Box::new(ensure_stack(|| child.clone()));
         match self {
             Expr::VarRef { name, cast } => Expr::VarRef {
                 name: name.clone(),
@@ -67,7 +67,7 @@ impl Clone for Expr {
             },
             Expr::Call { name, args } => Expr::Call {
                 name: name.clone(),
-                args: deeper(|| args.clone()),
+                args: ensure_stack(|| args.clone()),
             },
             Expr::Distinct(name) => Expr::Distinct(name.clone()),
             Expr::Wildcard(kind) => Expr::Wildcard(*kind),
@@ -82,10 +82,10 @@ impl Clone for Expr {
             Expr::BoundParameter(name) => Expr::BoundParameter(name.clone()),
             Expr::Binary { op, lhs, rhs } => Expr::Binary {
                 op: *op,
-                lhs: part(lhs),
-                rhs: part(rhs),
+                lhs: clone_child(lhs),
+                rhs: clone_child(rhs),
             },
-            Expr::Paren(inner) => Expr::Paren(part(inner)),
+            Expr::Paren(inner) => Expr::Paren(clone_child(inner)),
         }
     }
 }
@@ -93,12 +93,20 @@ impl Clone for Expr {
 impl PartialEq for Expr {
     fn eq(&self, other: &Expr) -> bool {
         match (self, other) {
-            (Expr::VarRef { name, cast }, Expr::VarRef { name: n, cast: c }) => {
-                name == n && cast == c
-            }
-            (Expr::Call { name, args }, Expr::Call { name: n, args: a }) => {
-                name == n && deeper(|| args == a)
-            }
+            (
+                Expr::VarRef { name, cast },
+                Expr::VarRef {
+                    name: other_name,
+                    cast: other_cast,
+                },
+            ) => name == other_name && cast == other_cast,
+            (
+                Expr::Call { name, args },
+                Expr::Call {
+                    name: other_name,
+                    args: other_args,
+                },
+            ) => name == other_name && ensure_stack(|| args == other_args),
             (Expr::Wildcard(a), Expr::Wildcard(b)) => a == b,
             (Expr::Number(a), Expr::Number(b)) => a == b,
             (Expr::Integer(a), Expr::Integer(b)) | (Expr::Duration(a), Expr::Duration(b)) => a == b,
@@ -112,12 +120,12 @@ impl PartialEq for Expr {
             (
                 Expr::Binary { op, lhs, rhs },
                 Expr::Binary {
-                    op: o,
-                    lhs: l,
-                    rhs: r,
+                    op: other_op,
+                    lhs: other_lhs,
+                    rhs: other_rhs,
                 },
-            ) => op == o && deeper(|| lhs == l && rhs == r),
-            (Expr::Paren(a), Expr::Paren(b)) => deeper(|| a == b),
+            ) => op == other_op && ensure_stack(|| lhs == other_lhs && rhs == other_rhs),
+            (Expr::Paren(a), Expr::Paren(b)) => ensure_stack(|| a == b),
             _ => false,
         }
     }

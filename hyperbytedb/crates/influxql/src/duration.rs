@@ -50,14 +50,14 @@ pub fn parse_duration(text: &str) -> Result<i64, DurationError> {
 /// Parses calendar months such as `3mo`, and years such as `1y`.
 pub(crate) fn parse_months(text: &str) -> Option<u32> {
     /// All times lie within 600 years.
-    const MONTHS_MAX: u32 = 12_000;
+    const MAX_MONTHS: u32 = 12_000;
     let (number, unit) = match (text.strip_suffix("mo"), text.strip_suffix('y')) {
         (Some(number), _) => (number, 1),
         (_, Some(number)) => (number, 12),
         _ => return None,
     };
     let months = number.parse::<u32>().ok()?.checked_mul(unit)?;
-    (1..=MONTHS_MAX).contains(&months).then_some(months)
+    (1..=MAX_MONTHS).contains(&months).then_some(months)
 }
 
 /// Formats months as [`parse_months`] reads them.
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn terms_add_up() {
+    fn parse_duration_sums_terms() {
         assert_eq!(parse_duration("1h30m"), Ok(90 * MINUTE));
         assert_eq!(
             parse_duration("1w2d3h4m5s6ms7u8ns"),
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn parse_duration_rejects_invalid_text() {
         for text in [
             "",
             "-",
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn printed_in_the_largest_exact_unit() {
+    fn format_duration_uses_largest_exact_unit() {
         for (value, text) in [
             (0, "0s"),
             (90 * MINUTE, "90m"),

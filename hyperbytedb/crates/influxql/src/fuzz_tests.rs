@@ -1,7 +1,7 @@
 //! Parses mutated statements. Each must yield a tree or an error, never a panic, and each tree must survive printing
 //! and parsing.
 
-use test_support::random::{Random, seed};
+use test_support::random::{SplitMixRng, seed};
 use test_support::setting;
 
 use crate::ast::Statement;
@@ -77,35 +77,35 @@ const SNIPPETS: &[&str] = &[
     "a = b AND ",
 ];
 
-/// One in this many texts repeats a snippet [`DEEP`] times.
-const DEEP_EVERY: usize = 5_000;
-const DEEP: usize = 10_000;
+/// One in this many texts repeats a snippet [`DEEP_NESTING_REPEATS`] times.
+const DEEP_NESTING_ONE_IN: usize = 5_000;
+const DEEP_NESTING_REPEATS: usize = 10_000;
 
-fn pick<'a>(random: &mut Random, from: &[&'a str]) -> &'a str {
-    from[random.below(from.len())]
+fn pick<'a>(random: &mut SplitMixRng, choices: &[&'a str]) -> &'a str {
+    choices[random.below(choices.len())]
 }
 
-fn mutated(random: &mut Random) -> String {
+fn mutated_statement(random: &mut SplitMixRng) -> String {
     let mut chars: Vec<char> = pick(random, SEEDS).chars().collect();
     for _ in 0..=random.below(4) {
-        let at = random.below(chars.len() + 1);
-        let to = (at + random.below(12)).min(chars.len());
+        let start = random.below(chars.len() + 1);
+        let end = (start + random.below(12)).min(chars.len());
         match random.below(4) {
-            0 => drop(chars.drain(at..to)),
-            1 => drop(chars.splice(at..at, pick(random, SNIPPETS).chars())),
-            2 => drop(chars.splice(at..to, pick(random, SNIPPETS).chars())),
+            0 => drop(chars.drain(start..end)),
+            1 => drop(chars.splice(start..start, pick(random, SNIPPETS).chars())),
+            2 => drop(chars.splice(start..end, pick(random, SNIPPETS).chars())),
             _ => {
                 let other: Vec<char> = pick(random, SEEDS).chars().collect();
                 let from = random.below(other.len());
-                chars.truncate(at);
+                chars.truncate(start);
                 chars.extend(&other[from..]);
             }
         }
     }
-    if random.below(DEEP_EVERY) == 0 {
-        let at = random.below(chars.len() + 1);
-        let deep = pick(random, SNIPPETS).repeat(DEEP);
-        chars.splice(at..at, deep.chars());
+    if random.below(DEEP_NESTING_ONE_IN) == 0 {
+        let position = random.below(chars.len() + 1);
+        let repeated_snippet = pick(random, SNIPPETS).repeat(DEEP_NESTING_REPEATS);
+        chars.splice(position..position, repeated_snippet.chars());
     }
     chars.into_iter().collect()
 }
@@ -117,16 +117,16 @@ fn exercise(text: &str) {
     };
     let printed = query.to_string();
     if !printed.contains("[REDACTED]") {
-        let again = parse_query(&printed).map(|query| query.to_string());
-        assert_eq!(again.as_deref(), Ok(printed.as_str()));
+        let reprinted = parse_query(&printed).map(|query| query.to_string());
+        assert_eq!(reprinted.as_deref(), Ok(printed.as_str()));
     }
     for statement in &query.statements {
         normalise(statement);
         if let Statement::Select(select) = statement {
             column_names(select);
             select.interval_at(7);
-            let _refused = validate_select(select);
-            let _refused = split_condition(select.condition.as_ref(), 7, select.zone());
+            let _result = validate_select(select);
+            let _result = split_condition(select.condition.as_ref(), 7, select.zone());
             for field in &select.fields {
                 reduce_field(&field.expr);
             }
@@ -135,12 +135,12 @@ fn exercise(text: &str) {
 }
 
 #[test]
-fn mutated_texts_do_not_panic() {
-    let mut random = Random::new(seed());
-    for _ in 0..setting::number("FUZZ_ITERATIONS", ITERATIONS) {
-        let text = mutated(&mut random);
+fn mutated_statements_do_not_panic() {
+    let mut rng = SplitMixRng::new(seed());
+    for _ in 0..setting::env_number("FUZZ_ITERATIONS", ITERATIONS) {
+        let text = mutated_statement(&mut rng);
         let outcome = std::panic::catch_unwind(|| exercise(&text));
-        let shown: String = text.chars().take(2_000).collect();
-        assert!(outcome.is_ok(), "{shown:?}");
+        let excerpt: String = text.chars().take(2_000).collect();
+        assert!(outcome.is_ok(), "{excerpt:?}");
     }
 }

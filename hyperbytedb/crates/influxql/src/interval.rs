@@ -20,7 +20,7 @@ pub enum IntervalError {
 }
 
 /// The mean length of a month in nanoseconds.
-pub const MONTH: i64 = 2_629_746_000_000_000;
+pub const MEAN_MONTH_NANOS: i64 = 2_629_746_000_000_000;
 
 /// Time buckets: `start = t - (t - offset) mod every`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,14 +52,14 @@ impl SelectStatement {
         let (every, offset) = match time_arguments(&call)? {
             [Expr::Months(months)] => {
                 return Some(Interval {
-                    every: MONTH * i64::from(*months),
+                    every: MEAN_MONTH_NANOS * i64::from(*months),
                     offset: 0,
                     months: *months,
                 });
             }
             [Expr::Duration(every @ 1..)] => (*every, None),
             [Expr::Duration(every @ 1..), offset] => {
-                (*every, offset_of(offset, *every, now, self.zone()))
+                (*every, evaluate_offset(offset, *every, now, self.zone()))
             }
             _ => return None,
         };
@@ -119,20 +119,25 @@ fn time_arguments(dimension: &Expr) -> Option<&[Expr]> {
 impl CreateContinuousQuery {
     /// Returns true if the query aggregates over intervals. InfluxDB never runs any other.
     #[must_use]
-    pub fn computes_intervals(&self) -> bool {
+    pub fn aggregates_by_time(&self) -> bool {
         self.select.has_call() && self.select.interval_at(0).is_some()
     }
 }
 
 /// The offset of the buckets in nanoseconds; `None` if the expression cannot be evaluated. `every` must be positive.
-pub(crate) fn offset_of(offset: &Expr, every: i64, now: i64, zone: Option<Tz>) -> Option<i64> {
-    let moment = match offset {
+pub(crate) fn evaluate_offset(
+    offset: &Expr,
+    every: i64,
+    now: i64,
+    zone: Option<Tz>,
+) -> Option<i64> {
+    let timestamp = match offset {
         Expr::Duration(value) => return Some(value % every),
         Expr::Call { name, args } if name == "now" && args.is_empty() => i128::from(now),
         Expr::String(text) => parse_time(text, zone)?,
         _ => return None,
     };
-    let since_year_one = moment + YEAR_ONE_SECONDS * 1_000_000_000;
+    let since_year_one = timestamp + YEAR_ONE_SECONDS * 1_000_000_000;
     i64::try_from(since_year_one.rem_euclid(i128::from(every))).ok()
 }
 
@@ -152,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_are_evaluated() {
+    fn interval_at_evaluates_offsets() {
         for (dimension, every, offset) in [
             ("time(1h)", HOUR, 0),
             ("host, time(1h * 2)", 2 * HOUR, 0),

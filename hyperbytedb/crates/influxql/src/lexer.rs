@@ -47,7 +47,7 @@ impl Lexeme {
     }
 
     /// The token as shown in error messages: its content, or else its name.
-    pub(crate) fn found(&self) -> &str {
+    pub(crate) fn display_text(&self) -> &str {
         if self.text.is_empty() {
             self.token.name()
         } else {
@@ -57,9 +57,9 @@ impl Lexeme {
 }
 
 /// The result of reading a quoted text.
-enum Unquoted {
-    Text(String),
-    Bad(String),
+enum QuotedText {
+    Valid(String),
+    Unterminated(String),
     BadEscape(String),
 }
 
@@ -67,7 +67,7 @@ enum Unquoted {
 pub(crate) struct Lexer {
     chars: Vec<char>,
     line_starts: Vec<usize>,
-    next: usize,
+    cursor: usize,
 }
 
 impl Lexer {
@@ -88,13 +88,13 @@ impl Lexer {
         Lexer {
             chars,
             line_starts,
-            next: 0,
+            cursor: 0,
         }
     }
 
     /// Reads the next token, which may be whitespace or a comment.
     pub(crate) fn scan(&mut self) -> Lexeme {
-        let position = self.position(self.next);
+        let position = self.position(self.cursor);
         let Some(c) = self.read() else {
             return Lexeme::new(Token::Eof, position, "");
         };
@@ -121,7 +121,7 @@ impl Lexer {
 
     /// Reads a `/…/` literal. The cursor is before the slash.
     pub(crate) fn scan_regex(&mut self) -> Lexeme {
-        let position = self.current();
+        let position = self.last_position();
         match self.read_regex() {
             Some(text) => Lexeme::new(Token::Regex, position, text),
             None => Lexeme::new(Token::BadRegex, position, ""),
@@ -140,45 +140,48 @@ impl Lexer {
 
     /// Returns true if `/*` follows.
     pub(crate) fn at_block_comment(&self) -> bool {
-        self.chars[self.next.min(self.chars.len())..].starts_with(&['/', '*'])
+        self.chars[self.cursor.min(self.chars.len())..].starts_with(&['/', '*'])
     }
 
     fn peek_char(&self) -> Option<char> {
-        self.chars.get(self.next).copied()
+        self.chars.get(self.cursor).copied()
     }
 
     fn read(&mut self) -> Option<char> {
-        let c = self.chars.get(self.next).copied();
-        self.next += 1;
+        let c = self.chars.get(self.cursor).copied();
+        self.cursor += 1;
         c
     }
 
     fn unread(&mut self) {
-        self.next = self.next.saturating_sub(1);
+        self.cursor = self.cursor.saturating_sub(1);
     }
 
-    fn read_if(&mut self, wanted: char) -> bool {
-        let matches = self.peek_char() == Some(wanted);
+    fn read_if(&mut self, expected: char) -> bool {
+        let matches = self.peek_char() == Some(expected);
         if matches {
-            self.next += 1;
+            self.cursor += 1;
         }
         matches
     }
 
     /// The position of the last character read.
-    fn current(&self) -> Position {
-        self.next
+    fn last_position(&self) -> Position {
+        self.cursor
             .checked_sub(1)
             .map_or_else(Position::default, |index| self.position(index))
     }
 
     fn position(&self, index: usize) -> Position {
-        let in_text = index.min(self.chars.len());
-        let line = self.line_starts.partition_point(|start| *start <= in_text) - 1;
+        let clamped_index = index.min(self.chars.len());
+        let line = self
+            .line_starts
+            .partition_point(|start| *start <= clamped_index)
+            - 1;
         let past_end = usize::from(index > self.chars.len());
         Position {
             line,
-            char: in_text - self.line_starts[line] + past_end,
+            char: clamped_index - self.line_starts[line] + past_end,
         }
     }
 
@@ -268,8 +271,8 @@ impl Lexer {
 
     /// Reads a word or a double-quoted identifier. A word directly before a quote is dropped in favour of the quoted
     /// text, as in InfluxDB.
-    fn scan_ident(&mut self, reserved: bool) -> Lexeme {
-        let position = self.position(self.next);
+    fn scan_ident(&mut self, match_keywords: bool) -> Lexeme {
+        let position = self.position(self.cursor);
         let mut text = String::new();
         loop {
             match self.read() {
@@ -291,8 +294,8 @@ impl Lexer {
                 }
             }
         }
-        if reserved {
-            let token = Token::of_word(&text);
+        if match_keywords {
+            let token = Token::from_word(&text);
             if token != Token::Ident {
                 return Lexeme::new(token, position, "");
             }
@@ -313,21 +316,23 @@ impl Lexer {
     /// Reads a quoted text after its opening quote.
     fn scan_string(&mut self) -> Lexeme {
         self.unread();
-        let position = self.current();
+        let position = self.last_position();
         match self.read_quoted() {
-            Unquoted::Text(text) => Lexeme::new(Token::String, position, text),
-            Unquoted::Bad(text) => Lexeme::new(Token::BadString, position, text),
-            Unquoted::BadEscape(text) => Lexeme::new(Token::BadEscape, self.current(), text),
+            QuotedText::Valid(text) => Lexeme::new(Token::String, position, text),
+            QuotedText::Unterminated(text) => Lexeme::new(Token::BadString, position, text),
+            QuotedText::BadEscape(text) => {
+                Lexeme::new(Token::BadEscape, self.last_position(), text)
+            }
         }
     }
 
-    fn read_quoted(&mut self) -> Unquoted {
-        let ending = self.read();
+    fn read_quoted(&mut self) -> QuotedText {
+        let closing_quote = self.read();
         let mut text = String::new();
         loop {
             let c = match self.read() {
-                None | Some('\n' | '\0') => return Unquoted::Bad(text),
-                c if c == ending => return Unquoted::Text(text),
+                None | Some('\n' | '\0') => return QuotedText::Unterminated(text),
+                c if c == closing_quote => return QuotedText::Valid(text),
                 Some(c) => c,
             };
             if c != '\\' {
@@ -337,7 +342,7 @@ impl Lexer {
             match self.read() {
                 Some('n') => text.push('\n'),
                 Some(escaped @ ('\\' | '"' | '\'')) => text.push(escaped),
-                other => return Unquoted::BadEscape(format!("\\{}", other.unwrap_or('\0'))),
+                other => return QuotedText::BadEscape(format!("\\{}", other.unwrap_or('\0'))),
             }
         }
     }
@@ -366,7 +371,7 @@ impl Lexer {
     /// Reads a number, an integer or a duration after its first character.
     fn scan_number(&mut self) -> Lexeme {
         self.unread();
-        let position = self.position(self.next);
+        let position = self.position(self.cursor);
         let mut text = String::new();
         self.read_digits(&mut text);
         if self.read_if('.') {
@@ -384,7 +389,7 @@ impl Lexer {
             .filter(|c| is_unit_char(*c) || c.is_ascii_digit())
         {
             text.push(c);
-            self.next += 1;
+            self.cursor += 1;
         }
         Lexeme::new(Token::Duration, position, text)
     }
@@ -392,7 +397,7 @@ impl Lexer {
     fn read_digits(&mut self, text: &mut String) {
         while let Some(c) = self.peek_char().filter(char::is_ascii_digit) {
             text.push(c);
-            self.next += 1;
+            self.cursor += 1;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The InfluxQL front end: everything that needs neither a schema nor data.
 //!
 //! This crate does no I/O and depends on no other crate of the workspace. No input may make it panic or overflow the
-//! stack: depth, sizes and counts are bounded, recursion over expressions goes through `deeper`, and the parser is
+//! stack: depth, sizes and counts are bounded, recursion over expressions goes through `ensure_stack`, and the parser is
 //! fuzzed.
 //!
 //! | file | contents |
@@ -43,16 +43,17 @@ mod walk;
 #[cfg(test)]
 mod fuzz_tests;
 
-pub use chain::DEPTH_MAX;
+pub use chain::MAX_EXPR_DEPTH;
 pub use columns::column_names;
-pub use depth::deeper;
+pub use depth::ensure_stack;
 pub use duration::{DurationError, format_duration, parse_duration};
-pub use interval::{Interval, IntervalError, MONTH};
+pub use interval::{Interval, IntervalError, MEAN_MONTH_NANOS};
 pub use lexer::Position;
 pub use normalise::{normalise, redact_passwords};
 pub use params::{ParamValue, Params};
 pub use parser::{
-    ParseError, SUBQUERIES_MAX, parse_expr, parse_query, parse_query_with_params, parse_statement,
+    MAX_SUBQUERY_DEPTH, ParseError, parse_expr, parse_query, parse_query_with_params,
+    parse_statement,
 };
 pub use period::Period;
 pub use quote::{ident_needs_quotes, quote_ident, quote_string};
@@ -61,4 +62,6 @@ pub use reduce::{reduce, reduce_dimension, reduce_field};
 pub use regex::{RegexError, check_regex};
 pub use time_literal::{TIME_MAX, TIME_MIN, find_zone, utc_offset};
 pub use time_range::{ConditionError, TimeRange, split_condition};
-pub use validate::{ValidateError, validate_count_dimension, validate_select, validate_select_at};
+pub use validate::{
+    ValidateError, validate_cardinality_dimension, validate_select, validate_select_at,
+};

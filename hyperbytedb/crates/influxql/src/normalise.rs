@@ -25,14 +25,14 @@ pub fn normalise(statement: &Statement) -> String {
 pub fn redact_passwords(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
-    while let Some(word) = find_word(rest, "password") {
-        let (before, tail) = rest.split_at(word + "password".len());
+    while let Some(word_start) = find_word(rest, "password") {
+        let (before, tail) = rest.split_at(word_start + "password".len());
         out.push_str(before);
         rest = tail;
-        let start = if ends_with_word(&before[..word], "with") {
-            after_hash(tail).or_else(|| skip_blank(tail))
+        let start = if ends_with_word(&before[..word_start], "with") {
+            find_value_after_hash(tail).or_else(|| leading_trivia_len(tail))
         } else {
-            after_equals(tail)
+            find_value_after_equals(tail)
         };
         if let Some(start) = start {
             let password = &tail[start..];
@@ -57,7 +57,7 @@ fn find_word(text: &str, word: &str) -> Option<usize> {
 }
 
 fn ends_with_word(text: &str, word: &str) -> bool {
-    let trimmed = trim_blank_end(text);
+    let trimmed = trim_trailing_trivia(text);
     let start = trimmed.len().saturating_sub(word.len());
     trimmed.len() < text.len()
         && trimmed
@@ -65,7 +65,7 @@ fn ends_with_word(text: &str, word: &str) -> bool {
             .is_some_and(|end| end.eq_ignore_ascii_case(word))
 }
 
-fn trim_blank_end(text: &str) -> &str {
+fn trim_trailing_trivia(text: &str) -> &str {
     let mut text = text.trim_end();
     while let Some(open) = text.strip_suffix("*/").and_then(|text| text.rfind("/*")) {
         text = text[..open].trim_end();
@@ -74,7 +74,7 @@ fn trim_blank_end(text: &str) -> &str {
 }
 
 /// The length of the leading whitespace and comments, in bytes.
-fn skip_blank(text: &str) -> Option<usize> {
+fn leading_trivia_len(text: &str) -> Option<usize> {
     let mut rest = text.trim_start();
     while let Some(comment) = rest.strip_prefix("/*") {
         rest = comment.split_once("*/")?.1.trim_start();
@@ -83,23 +83,23 @@ fn skip_blank(text: &str) -> Option<usize> {
 }
 
 /// The position of the quoted value after `HASH`.
-fn after_hash(tail: &str) -> Option<usize> {
-    let word = skip_blank(tail)?;
-    let end = word + "hash".len();
-    let is_there = tail.get(word..end)?.eq_ignore_ascii_case("hash");
-    let start = end + skip_blank(&tail[end..])?;
-    (is_there && tail[start..].starts_with(['\'', '"'])).then_some(start)
+fn find_value_after_hash(tail: &str) -> Option<usize> {
+    let word_start = leading_trivia_len(tail)?;
+    let end = word_start + "hash".len();
+    let has_hash_keyword = tail.get(word_start..end)?.eq_ignore_ascii_case("hash");
+    let start = end + leading_trivia_len(&tail[end..])?;
+    (has_hash_keyword && tail[start..].starts_with(['\'', '"'])).then_some(start)
 }
 
 /// The position of the value after `FOR user =`.
-fn after_equals(tail: &str) -> Option<usize> {
-    let blank = skip_blank(tail)?;
-    let word = tail.get(blank..blank + 3)?;
-    if blank == 0 || !word.eq_ignore_ascii_case("for") {
+fn find_value_after_equals(tail: &str) -> Option<usize> {
+    let trivia_len = leading_trivia_len(tail)?;
+    let word = tail.get(trivia_len..trivia_len + 3)?;
+    if trivia_len == 0 || !word.eq_ignore_ascii_case("for") {
         return None;
     }
-    let equals = blank + tail[blank..].find('=')? + 1;
-    Some(equals + skip_blank(&tail[equals..])?)
+    let equals = trivia_len + tail[trivia_len..].find('=')? + 1;
+    Some(equals + leading_trivia_len(&tail[equals..])?)
 }
 
 /// The length of the password at the start of a text, in bytes. It ends at the closing quote, or at whitespace or `;`
@@ -130,7 +130,7 @@ mod tests {
     use crate::parse_statement;
 
     #[test]
-    fn literals_are_masked() {
+    fn normalise_masks_literals() {
         for (text, masked) in [
             (
                 "SELECT mean(v) + 1.5 FROM db.rp.m WHERE a = 'x' AND b =~ /y/ AND time > now() - 1h GROUP BY time(5m), * fill(3) LIMIT 10 tz('UTC')",
@@ -156,8 +156,8 @@ mod tests {
     }
 
     #[test]
-    fn passwords_are_blanked() {
-        for (text, blanked) in [
+    fn passwords_are_redacted() {
+        for (text, redacted) in [
             (
                 "CREATE USER a WITH PASSWORD 'b c' WITH ALL PRIVILEGES",
                 "CREATE USER a WITH PASSWORD [REDACTED] WITH ALL PRIVILEGES",
@@ -199,7 +199,7 @@ mod tests {
             ("WITH PASSWORD", "WITH PASSWORD"),
             ("", ""),
         ] {
-            assert_eq!(redact_passwords(text), blanked);
+            assert_eq!(redact_passwords(text), redacted);
         }
     }
 }

@@ -31,7 +31,7 @@ pub enum ParamValue {
 impl ParamValue {
     /// Converts `{"kind": value}`, which requests use when the JSON type does not determine the kind: `identifier`,
     /// `regex`, `string`, `float`, `integer` or `duration` (text such as `5m`, or nanoseconds).
-    pub fn of_kind(kind: &str, value: ParamValue) -> ParamValue {
+    pub fn from_kind(kind: &str, value: ParamValue) -> ParamValue {
         let message = match (kind, value) {
             ("ident" | "identifier", ParamValue::String(name)) => {
                 return ParamValue::Identifier(name);
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kinds_are_checked() {
+    fn from_kind_validates_value_type() {
         let text = |text: &str| ParamValue::String(text.to_string());
         let invalid = |text: &str| ParamValue::Invalid(text.to_string());
         for (kind, value, expected) in [
@@ -99,7 +99,7 @@ mod tests {
             ),
             ("date", text("5"), invalid("unknown bind object type: date")),
         ] {
-            assert_eq!(ParamValue::of_kind(kind, value), expected, "{kind}");
+            assert_eq!(ParamValue::from_kind(kind, value), expected, "{kind}");
         }
     }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use crate::duration::{
     DurationError, format_duration, format_months, parse_duration, parse_months,
 };
-use crate::interval::MONTH;
+use crate::interval::MEAN_MONTH_NANOS;
 
 /// The length of `GROUP BY time(…)` intervals, or of the time between two runs of a continuous query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,17 +27,17 @@ impl Period {
 
     /// The length in nanoseconds; for months, their mean length.
     #[must_use]
-    pub fn mean(self) -> i64 {
+    pub fn mean_nanos(self) -> i64 {
         match self {
             Period::Fixed(nanoseconds) => nanoseconds,
-            Period::Months(months) => MONTH.saturating_mul(i64::from(months)),
+            Period::Months(months) => MEAN_MONTH_NANOS.saturating_mul(i64::from(months)),
         }
     }
 
     /// The longer of two periods.
     #[must_use]
     pub fn longer(self, other: Self) -> Self {
-        match other.mean() > self.mean() {
+        match other.mean_nanos() > self.mean_nanos() {
             true => other,
             false => self,
         }
@@ -58,14 +58,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn periods_are_printed_as_they_are_parsed() {
+    fn period_round_trips_through_display() {
         for text in ["90m", "1w", "2mo", "1y"] {
             assert_eq!(
                 Period::parse(text).map(|period| period.to_string()),
                 Ok(text.into())
             );
         }
-        let (month, days) = (Period::Months(1), Period::Fixed(MONTH / 2));
+        let (month, days) = (Period::Months(1), Period::Fixed(MEAN_MONTH_NANOS / 2));
         assert_eq!((month.longer(days), days.longer(month)), (month, month));
     }
 }

@@ -21,8 +21,8 @@ pub fn quote_string(text: &str) -> String {
 /// and `_`.
 pub fn ident_needs_quotes(name: &str) -> bool {
     let mut chars = name.chars();
-    let plain = chars.next().is_some_and(is_ident_first_char) && chars.all(is_ident_char);
-    !plain || Token::of_word(name) != Token::Ident
+    let is_plain = chars.next().is_some_and(is_ident_first_char) && chars.all(is_ident_char);
+    !is_plain || Token::from_word(name) != Token::Ident
 }
 
 /// Prints `"a"."b".c`. As in InfluxDB, all segments but the last are always quoted.
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_where_needed() {
+    fn identifiers_are_quoted_only_when_needed() {
         for (name, text) in [
             ("cpu", "cpu"),
             ("_x1", "_x1"),
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn segments_before_the_last_are_quoted() {
+    fn leading_segments_are_always_quoted() {
         let segments = ["a", "", "c", "d"].map(String::from);
         assert_eq!(quote_segments(&segments), "\"a\"..\"c\".d");
     }

@@ -32,82 +32,82 @@ pub enum RegexError {
 
 type Result<T> = std::result::Result<T, RegexError>;
 
-const REPEAT_MAX: u32 = 1000;
-const DEPTH_MAX: usize = 1000;
+const MAX_REPEAT_COUNT: u32 = 1000;
+const MAX_GROUP_DEPTH: usize = 1000;
 
 /// Checks that `pattern` is a valid RE2 regular expression.
 ///
 /// # Errors
 /// When it is invalid, with InfluxDB's message for the first error.
 pub fn check_regex(pattern: &str) -> Result<()> {
-    let mut checker = Checker {
+    let mut checker = RegexChecker {
         pattern,
         rest: pattern,
-        open: 0,
-        operand: false,
+        open_groups: 0,
+        has_operand: false,
         last_repeat: None,
     };
     while let Some(c) = checker.rest.chars().next() {
         checker.step(c)?;
     }
-    if checker.open > 0 {
+    if checker.open_groups > 0 {
         return Err(RegexError::MissingParen(pattern.to_string()));
     }
     Ok(())
 }
 
-struct Checker<'a> {
+struct RegexChecker<'a> {
     pattern: &'a str,
     rest: &'a str,
-    open: usize,
+    open_groups: usize,
     /// True if a repetition has an operand to apply to.
-    operand: bool,
+    has_operand: bool,
     /// The text from the start of the last repetition, if it directly precedes the cursor.
     last_repeat: Option<&'a str>,
 }
 
-impl<'a> Checker<'a> {
+impl<'a> RegexChecker<'a> {
     fn step(&mut self, c: char) -> Result<()> {
         let previous_repeat = self.last_repeat.take();
         match c {
             '(' => return self.open_group(),
             ')' => {
-                if self.open == 0 {
+                if self.open_groups == 0 {
                     return Err(RegexError::UnexpectedParen(self.pattern.to_string()));
                 }
-                self.open -= 1;
+                self.open_groups -= 1;
                 self.skip(1);
-                self.operand = true;
+                self.has_operand = true;
             }
             '|' => {
                 self.skip(1);
-                self.operand = false;
+                self.has_operand = false;
             }
             '*' | '+' | '?' => {
                 let after = &self.rest[1..];
-                return self.repeat(after, previous_repeat);
+                return self.check_repetition(after, previous_repeat);
             }
             '{' => {
-                if let Some((after, valid)) = repeat_count(&self.rest[1..]) {
+                if let Some((after, valid)) = parse_repeat_range(&self.rest[1..]) {
                     if !valid {
-                        return Err(RegexError::RepeatCount(self.until(after)));
+                        return Err(RegexError::RepeatCount(self.text_until(after)));
                     }
-                    return self.repeat(after, previous_repeat);
+                    return self.check_repetition(after, previous_repeat);
                 }
                 self.skip(1);
-                self.operand = true;
+                self.has_operand = true;
             }
             '[' => {
                 self.check_class()?;
-                self.operand = true;
+                self.has_operand = true;
             }
             '\\' => {
                 self.check_escape_outside_class()?;
-                self.operand = true;
+                self.has_operand = true;
             }
             c => {
                 self.skip(c.len_utf8());
-                self.operand = true;
+                self.has_operand = true;
             }
         }
         Ok(())
@@ -118,18 +118,18 @@ impl<'a> Checker<'a> {
     }
 
     /// The text from the cursor up to `after`, which is a suffix of the remaining text.
-    fn until(&self, after: &str) -> String {
-        consumed(self.rest, after)
+    fn text_until(&self, after: &str) -> String {
+        consumed_text(self.rest, after)
     }
 
-    fn repeat(&mut self, after: &'a str, previous: Option<&'a str>) -> Result<()> {
+    fn check_repetition(&mut self, after: &'a str, previous: Option<&'a str>) -> Result<()> {
         let before = self.rest;
         let after = after.strip_prefix('?').unwrap_or(after);
         if let Some(previous) = previous {
-            return Err(RegexError::NestedRepetition(consumed(previous, after)));
+            return Err(RegexError::NestedRepetition(consumed_text(previous, after)));
         }
-        if !self.operand {
-            return Err(RegexError::MissingArgument(consumed(before, after)));
+        if !self.has_operand {
+            return Err(RegexError::MissingArgument(consumed_text(before, after)));
         }
         self.rest = after;
         self.last_repeat = Some(before);
@@ -141,13 +141,13 @@ impl<'a> Checker<'a> {
             return self.check_perl_group();
         }
         self.skip(1);
-        self.deepen()
+        self.enter_group()
     }
 
-    fn deepen(&mut self) -> Result<()> {
-        self.operand = false;
-        self.open += 1;
-        if self.open > DEPTH_MAX {
+    fn enter_group(&mut self) -> Result<()> {
+        self.has_operand = false;
+        self.open_groups += 1;
+        if self.open_groups > MAX_GROUP_DEPTH {
             return Err(RegexError::TooDeep(self.pattern.to_string()));
         }
         Ok(())
@@ -155,32 +155,32 @@ impl<'a> Checker<'a> {
 
     /// Checks `(?P<name>`, `(?flags)` and `(?flags:`.
     fn check_perl_group(&mut self) -> Result<()> {
-        let named = ["(?P<", "(?<"]
+        let named_tail = ["(?P<", "(?<"]
             .iter()
             .find_map(|start| self.rest.strip_prefix(start));
-        if let Some(tail) = named
+        if let Some(tail) = named_tail
             && !tail.starts_with(['=', '!'])
         {
             let Some((name, after)) = tail.split_once('>') else {
                 return Err(RegexError::NamedCapture(self.rest.to_string()));
             };
             if name.is_empty() || !name.chars().all(crate::lexer::is_ident_char) {
-                return Err(RegexError::NamedCapture(self.until(after)));
+                return Err(RegexError::NamedCapture(self.text_until(after)));
             }
             self.rest = after;
-            return self.deepen();
+            return self.enter_group();
         }
         let mut tail = &self.rest[2..];
-        let (mut negated, mut flagged) = (false, false);
+        let (mut negated, mut has_flag) = (false, false);
         while let Some(c) = tail.chars().next() {
             tail = &tail[c.len_utf8()..];
             match c {
-                'i' | 'm' | 's' | 'U' => flagged = true,
-                '-' if !negated => (negated, flagged) = (true, false),
-                ':' | ')' if negated && !flagged => break,
+                'i' | 'm' | 's' | 'U' => has_flag = true,
+                '-' if !negated => (negated, has_flag) = (true, false),
+                ':' | ')' if negated && !has_flag => break,
                 ':' => {
                     self.rest = tail;
-                    return self.deepen();
+                    return self.enter_group();
                 }
                 ')' => {
                     self.rest = tail;
@@ -189,7 +189,7 @@ impl<'a> Checker<'a> {
                 _ => break,
             }
         }
-        Err(RegexError::PerlSyntax(self.until(tail)))
+        Err(RegexError::PerlSyntax(self.text_until(tail)))
     }
 
     fn check_escape_outside_class(&mut self) -> Result<()> {
@@ -239,16 +239,16 @@ impl<'a> Checker<'a> {
             return Err(RegexError::TrailingBackslash);
         };
         let tail = chars.as_str();
-        let invalid = |after: &str| RegexError::Escape(consumed(before, after));
+        let invalid = |after: &str| RegexError::Escape(consumed_text(before, after));
         let (value, after) = match c {
             '1'..='7' if !tail.starts_with(|c: char| c.is_digit(8)) => return Err(invalid(tail)),
             '0'..='7' => {
-                let digits = leading(tail, 2, 8);
+                let digits = count_leading_digits(tail, 2, 8);
                 let value = format!("{c}{}", &tail[..digits]);
                 (u32::from_str_radix(&value, 8).ok(), &tail[digits..])
             }
             'x' if tail.starts_with('{') => {
-                let digits = leading(&tail[1..], 8, 16);
+                let digits = count_leading_digits(&tail[1..], 8, 16);
                 let Some(after) = tail[1 + digits..].strip_prefix('}') else {
                     return Err(invalid(&tail[1 + digits..]));
                 };
@@ -256,7 +256,7 @@ impl<'a> Checker<'a> {
                 (value, after)
             }
             'x' => {
-                let digits = leading(tail, 2, 16);
+                let digits = count_leading_digits(tail, 2, 16);
                 if digits < 2 {
                     return Err(invalid(&tail[digits..]));
                 }
@@ -298,7 +298,7 @@ impl<'a> Checker<'a> {
             && let Some((name, after)) = self.rest[2..].split_once(":]")
         {
             if !POSIX_CLASSES.contains(&name.strip_prefix('^').unwrap_or(name)) {
-                return Err(RegexError::ClassRange(self.until(after)));
+                return Err(RegexError::ClassRange(self.text_until(after)));
             }
             self.rest = after;
             return Ok(());
@@ -314,7 +314,7 @@ impl<'a> Checker<'a> {
         self.skip(1);
         let high = self.read_class_char(start)?;
         if high < low {
-            return Err(RegexError::ClassRange(consumed(range, self.rest)));
+            return Err(RegexError::ClassRange(consumed_text(range, self.rest)));
         }
         Ok(())
     }
@@ -337,12 +337,12 @@ const POSIX_CLASSES: &[&str] = &[
 ];
 
 /// The text between `before` and its suffix `after`.
-fn consumed(before: &str, after: &str) -> String {
-    let read = before.len().saturating_sub(after.len());
-    before.get(..read).unwrap_or(before).to_string()
+fn consumed_text(before: &str, after: &str) -> String {
+    let length = before.len().saturating_sub(after.len());
+    before.get(..length).unwrap_or(before).to_string()
 }
 
-fn leading(text: &str, limit: usize, radix: u32) -> usize {
+fn count_leading_digits(text: &str, limit: usize, radix: u32) -> usize {
     text.chars()
         .take(limit)
         .take_while(|c| c.is_digit(radix))
@@ -351,24 +351,24 @@ fn leading(text: &str, limit: usize, radix: u32) -> usize {
 
 /// Parses `n}`, `n,}` or `n,m}`. Returns the remaining text and whether the counts are in bounds; `None` if the text is
 /// not a repetition but literal.
-fn repeat_count(text: &str) -> Option<(&str, bool)> {
-    let (inside, after) = text.split_once('}')?;
-    let (low, high) = inside
+fn parse_repeat_range(text: &str) -> Option<(&str, bool)> {
+    let (bounds, after) = text.split_once('}')?;
+    let (low, high) = bounds
         .split_once(',')
-        .map_or((inside, None), |(low, high)| (low, Some(high)));
-    let low = count(low)?;
+        .map_or((bounds, None), |(low, high)| (low, Some(high)));
+    let low = parse_count(low)?;
     let high = match high {
         None => low,
-        Some("") => REPEAT_MAX.max(low),
-        Some(high) => count(high)?,
+        Some("") => MAX_REPEAT_COUNT.max(low),
+        Some(high) => parse_count(high)?,
     };
     Some((
         after,
-        low <= REPEAT_MAX && high <= REPEAT_MAX && low <= high,
+        low <= MAX_REPEAT_COUNT && high <= MAX_REPEAT_COUNT && low <= high,
     ))
 }
 
-fn count(digits: &str) -> Option<u32> {
+fn parse_count(digits: &str) -> Option<u32> {
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
         return None;
     }
@@ -383,7 +383,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn good_ones_pass() {
+    fn valid_patterns_are_accepted() {
         for pattern in [
             "",
             "^a.*b$",
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_ones_are_named() {
+    fn invalid_patterns_report_influxdb_messages() {
         for (pattern, message) in [
             ("[a", "missing closing ]: `[a`"),
             ("x[", "missing closing ]: `[`"),

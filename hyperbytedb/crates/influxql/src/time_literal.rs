@@ -122,8 +122,8 @@ fn local_offset(zone: Tz, seconds: i64) -> i64 {
 
 /// The UTC offset of a time zone in seconds; 0 beyond the range of the calendar.
 pub fn utc_offset(zone: Tz, unix_seconds: i64) -> i64 {
-    DateTime::from_timestamp(unix_seconds, 0).map_or(0, |moment| {
-        let offset = zone.offset_from_utc_datetime(&moment.naive_utc());
+    DateTime::from_timestamp(unix_seconds, 0).map_or(0, |datetime| {
+        let offset = zone.offset_from_utc_datetime(&datetime.naive_utc());
         i64::from(offset.fix().local_minus_utc())
     })
 }
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn dates_and_times() {
+    fn parse_time_accepts_only_valid_formats() {
         assert_eq!(utc("1970-01-02"), Some(86_400_000_000_000));
         assert_eq!(utc("1970-01-01 00:00:01.5"), Some(1_500_000_000));
         assert_eq!(utc("1970-01-01T00:00:00.000000001Z"), Some(1));
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn local_times_follow_go_at_changes() {
+    fn local_times_match_go_at_dst_changes() {
         let zone = find_zone("America/New_York");
         let hour = 3600 * NANOS_PER_SECOND;
         assert_eq!(parse_time("1970-01-01", zone), Some(5 * hour));
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn printed_as_rfc_3339() {
+    fn times_format_as_rfc3339() {
         assert_eq!(format_nanos(1_500_000_000), "1970-01-01T00:00:01.5Z");
         assert_eq!(format_nanos(0), "1970-01-01T00:00:00Z");
         assert_eq!(

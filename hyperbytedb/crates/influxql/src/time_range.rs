@@ -3,8 +3,8 @@
 use chrono_tz::Tz;
 
 use crate::ast::{BinaryOp, Expr};
-use crate::depth::deeper;
-use crate::reduce::{Env, Value, fold, join, parenthesised};
+use crate::depth::ensure_stack;
+use crate::reduce::{FoldContext, FoldedValue, fold, fold_binary, parenthesise};
 use crate::time_literal::{TIME_MAX, TIME_MIN, format_seconds, looks_like_time, parse_time};
 
 #[cfg(test)]
@@ -50,7 +50,7 @@ impl TimeRange {
         self.min > self.max
     }
 
-    fn starting(min: i64) -> Self {
+    fn starting_at(min: i64) -> Self {
         TimeRange {
             min: min.max(TIME_MIN),
             has_min: true,
@@ -58,7 +58,7 @@ impl TimeRange {
         }
     }
 
-    fn ending(max: i64) -> Self {
+    fn ending_at(max: i64) -> Self {
         TimeRange {
             max: max.min(TIME_MAX),
             has_max: true,
@@ -101,49 +101,52 @@ pub fn split_condition(
     let Some(condition) = condition else {
         return Ok((None, TimeRange::default()));
     };
-    let env = Env {
+    let context = FoldContext {
         now: Some(now),
         zone,
-        math: false,
+        fold_math: false,
     };
-    let (rest, range) = split(condition, env)?;
-    let rest = rest.map(Value::unwrapped);
-    let rest = rest.filter(|rest| *rest != Value::Boolean(true));
-    Ok((rest.map(Value::into_expr), range))
+    let (residual, range) = split(condition, context)?;
+    let residual = residual.map(FoldedValue::strip_parens);
+    let residual = residual.filter(|residual| *residual != FoldedValue::Boolean(true));
+    Ok((residual.map(FoldedValue::into_expr), range))
 }
 
-fn split(condition: &Expr, env: Env) -> Result<(Option<Value>, TimeRange), ConditionError> {
+fn split(
+    condition: &Expr,
+    context: FoldContext,
+) -> Result<(Option<FoldedValue>, TimeRange), ConditionError> {
     match condition {
         Expr::Binary {
             op: op @ (BinaryOp::And | BinaryOp::Or),
             lhs,
             rhs,
         } => {
-            let (lhs, left_range) = deeper(|| split(lhs, env))?;
-            let (rhs, right_range) = deeper(|| split(rhs, env))?;
-            let rest = match (lhs, rhs) {
-                (Some(lhs), Some(rhs)) => Some(join(*op, lhs, rhs, None)),
+            let (lhs, left_range) = ensure_stack(|| split(lhs, context))?;
+            let (rhs, right_range) = ensure_stack(|| split(rhs, context))?;
+            let residual = match (lhs, rhs) {
+                (Some(lhs), Some(rhs)) => Some(fold_binary(*op, lhs, rhs, None)),
                 (lhs, rhs) => lhs.or(rhs),
             };
-            Ok((rest, left_range.intersect(right_range)))
+            Ok((residual, left_range.intersect(right_range)))
         }
         Expr::Binary { op, lhs, rhs } if lhs.without_parentheses().is_time() => {
-            Ok((None, bound(*op, rhs, env)?))
+            Ok((None, comparison_range(*op, rhs, context)?))
         }
         Expr::Binary { op, lhs, rhs } if rhs.without_parentheses().is_time() => {
-            Ok((None, bound(mirrored(*op), lhs, env)?))
+            Ok((None, comparison_range(mirror_operator(*op), lhs, context)?))
         }
-        Expr::Binary { .. } => Ok((Some(fold(condition, env)), TimeRange::default())),
+        Expr::Binary { .. } => Ok((Some(fold(condition, context)), TimeRange::default())),
         Expr::Paren(inner) => {
-            let (rest, range) = deeper(|| split(inner, env))?;
-            Ok((rest.map(parenthesised), range))
+            let (residual, range) = ensure_stack(|| split(inner, context))?;
+            Ok((residual.map(parenthesise), range))
         }
-        Expr::Boolean(value) => Ok((Some(Value::Boolean(*value)), TimeRange::default())),
+        Expr::Boolean(value) => Ok((Some(FoldedValue::Boolean(*value)), TimeRange::default())),
         other => Err(ConditionError::NotACondition(other.to_string())),
     }
 }
 
-fn mirrored(op: BinaryOp) -> BinaryOp {
+fn mirror_operator(op: BinaryOp) -> BinaryOp {
     match op {
         BinaryOp::Gt => BinaryOp::Lt,
         BinaryOp::GtEq => BinaryOp::LtEq,
@@ -154,36 +157,40 @@ fn mirrored(op: BinaryOp) -> BinaryOp {
 }
 
 /// The time range of `time op value`.
-fn bound(op: BinaryOp, value: &Expr, env: Env) -> Result<TimeRange, ConditionError> {
-    let time = evaluate(value, env)?;
+fn comparison_range(
+    op: BinaryOp,
+    value: &Expr,
+    context: FoldContext,
+) -> Result<TimeRange, ConditionError> {
+    let time = evaluate_time(value, context)?;
     Ok(match op {
-        BinaryOp::Gt => TimeRange::starting(time.saturating_add(1)),
-        BinaryOp::GtEq => TimeRange::starting(time),
-        BinaryOp::Lt => TimeRange::ending(time.saturating_sub(1)),
-        BinaryOp::LtEq => TimeRange::ending(time),
-        BinaryOp::Eq => TimeRange::starting(time).intersect(TimeRange::ending(time)),
+        BinaryOp::Gt => TimeRange::starting_at(time.saturating_add(1)),
+        BinaryOp::GtEq => TimeRange::starting_at(time),
+        BinaryOp::Lt => TimeRange::ending_at(time.saturating_sub(1)),
+        BinaryOp::LtEq => TimeRange::ending_at(time),
+        BinaryOp::Eq => TimeRange::starting_at(time).intersect(TimeRange::ending_at(time)),
         other => return Err(ConditionError::Operator(other.symbol())),
     })
 }
 
-fn evaluate(value: &Expr, env: Env) -> Result<i64, ConditionError> {
+fn evaluate_time(value: &Expr, context: FoldContext) -> Result<i64, ConditionError> {
     let folded = match value.without_parentheses() {
         Expr::String(text) if looks_like_time(text) => {
-            Value::Time(parse_time(text, env.zone).ok_or(ConditionError::InvalidTime)?)
+            FoldedValue::Time(parse_time(text, context.zone).ok_or(ConditionError::InvalidTime)?)
         }
-        other => fold(other, env).unwrapped(),
+        other => fold(other, context).strip_parens(),
     };
     match folded {
-        Value::Time(time) if time > i128::from(TIME_MAX) => {
-            Err(ConditionError::Overflow(format_seconds(time, env.zone)))
+        FoldedValue::Time(time) if time > i128::from(TIME_MAX) => {
+            Err(ConditionError::Overflow(format_seconds(time, context.zone)))
         }
         // The lowest time is reserved for InfluxDB's internal use.
-        Value::Time(time) if time <= i128::from(TIME_MIN) => {
-            Err(ConditionError::Underflow(format_seconds(time, env.zone)))
-        }
-        Value::Time(time) => i64::try_from(time).map_err(|_| ConditionError::InvalidTime),
-        Value::Duration(time) | Value::Integer(time) => Ok(time),
-        Value::Number(time) => Ok(time as i64),
+        FoldedValue::Time(time) if time <= i128::from(TIME_MIN) => Err(ConditionError::Underflow(
+            format_seconds(time, context.zone),
+        )),
+        FoldedValue::Time(time) => i64::try_from(time).map_err(|_| ConditionError::InvalidTime),
+        FoldedValue::Duration(time) | FoldedValue::Integer(time) => Ok(time),
+        FoldedValue::Number(time) => Ok(time as i64),
         other => Err(ConditionError::NotATime(other.kind())),
     }
 }

@@ -64,7 +64,7 @@ impl Token {
     }
 
     /// The token of an unquoted word: a reserved word in any case, or an identifier.
-    pub(crate) fn of_word(word: &str) -> Token {
+    pub(crate) fn from_word(word: &str) -> Token {
         let upper = word.to_ascii_uppercase();
         match upper.as_str() {
             "AND" => Token::Operator(BinaryOp::And),

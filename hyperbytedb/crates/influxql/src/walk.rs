@@ -1,28 +1,28 @@
 //! Visits and classifies expressions.
 
 use crate::ast::{Expr, SelectStatement};
-use crate::depth::deeper;
+use crate::depth::ensure_stack;
 
 impl Expr {
     /// Calls `visit` for the expression and all subexpressions, outer before inner and left before right.
     pub fn walk<'a>(&'a self, visit: &mut dyn FnMut(&'a Expr)) {
         visit(self);
         match self {
-            Expr::Call { args, .. } => deeper(|| args.iter().for_each(|arg| arg.walk(visit))),
-            Expr::Binary { lhs, rhs, .. } => deeper(|| {
+            Expr::Call { args, .. } => ensure_stack(|| args.iter().for_each(|arg| arg.walk(visit))),
+            Expr::Binary { lhs, rhs, .. } => ensure_stack(|| {
                 lhs.walk(visit);
                 rhs.walk(visit);
             }),
-            Expr::Paren(inner) => deeper(|| inner.walk(visit)),
+            Expr::Paren(inner) => ensure_stack(|| inner.walk(visit)),
             _ => {}
         }
     }
 
-    /// Returns true if the expression or any subexpression satisfies `test`.
-    pub fn any(&self, test: impl Fn(&Expr) -> bool) -> bool {
-        let mut found = false;
-        self.walk(&mut |expr| found = found || test(expr));
-        found
+    /// Returns true if the expression or any subexpression satisfies `predicate`.
+    pub fn any(&self, predicate: impl Fn(&Expr) -> bool) -> bool {
+        let mut matched = false;
+        self.walk(&mut |expr| matched = matched || predicate(expr));
+        matched
     }
 
     /// The expression inside any number of enclosing parentheses.

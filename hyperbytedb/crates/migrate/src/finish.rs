@@ -3,37 +3,37 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use client::connection::{ConnectionError, Session};
-use client::output::{Failed, Partly, count, print, time, warn};
-use client::rows::rows;
+use client::connection::{ConnectionError, HttpSession};
+use client::output::{CommandError, PartialFailure, format_count, format_time, print, warn};
+use client::rows::query_rows;
 use influxql::ast::{CreateContinuousQuery, MeasurementName, Source, Statement};
 use influxql::{parse_statement, quote_ident};
 use migration_protocol::CloseRequest;
 
 use super::node_api::NodeApi;
-use super::run::now;
-use super::state::{Report, State, Step};
-use super::{StateFile, TargetOptions, report};
+use super::run::now_ns;
+use super::state::{MigrationReport, ReportEntry, StateWriter};
+use super::{StateFileArgs, TargetOptions, report};
 
 /// A data directory's snapshot time is a few minutes after InfluxDB's last write.
 const BACKFILL_MARGIN_NS: i64 = 600_000_000_000;
 /// How long backfills may make no progress.
-const BACKFILL_STALL: Duration = Duration::from_secs(300);
+const BACKFILL_STALL_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, Args)]
-pub struct Status {
+pub struct StatusCommand {
     #[command(flatten)]
-    file: StateFile,
+    file: StateFileArgs,
     /// Print JSON
     #[arg(long)]
     json: bool,
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct Finish {
+pub struct FinishCommand {
     #[command(flatten)]
-    file: StateFile,
+    file: StateFileArgs,
     #[command(flatten)]
     target: TargetOptions,
     /// Finish even if the last run was incomplete, InfluxDB has forwarded writes since, or a continuous query fails
@@ -42,20 +42,20 @@ pub struct Finish {
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct Cancel {
+pub struct CancelCommand {
     #[command(flatten)]
     target: TargetOptions,
 }
 
-impl Status {
-    pub fn show(&self) -> Result<(), Failed> {
-        report::show(&Report::read(&self.file.state)?, self.json);
+impl StatusCommand {
+    pub fn show(&self) -> Result<(), CommandError> {
+        report::print_report(&MigrationReport::read(&self.file.state)?, self.json);
         Ok(())
     }
 }
 
-impl Cancel {
-    pub fn run(&self) -> Result<(), Failed> {
+impl CancelCommand {
+    pub fn run(&self) -> Result<(), CommandError> {
         let mut api = NodeApi::new(&self.target.connection())?;
         api.status(None)?;
         api.call::<()>("close", &CloseRequest { is_finished: false })?;
@@ -66,20 +66,22 @@ impl Cancel {
     }
 }
 
-impl Finish {
+impl FinishCommand {
     /// Every step can be repeated, so a failed attempt leaves the migration open.
-    pub fn run(&self) -> Result<(), Failed> {
+    pub fn run(&self) -> Result<(), CommandError> {
         let mut state = self
             .file
             .state
             .exists()
-            .then(|| State::resume(&self.file.state))
+            .then(|| StateWriter::resume(&self.file.state))
             .transpose()?;
         let mut connection = self.target.connection();
-        if let Some(begun) = state.as_ref().and_then(|state| state.report.begun.as_ref())
+        if let Some(endpoints) = state
+            .as_ref()
+            .and_then(|state| state.report.endpoints.as_ref())
             && self.target.to.is_none()
         {
-            connection = connection.at(begun.to.parse()?);
+            connection = connection.with_url(endpoints.to.parse()?);
         }
         let mut api = NodeApi::new(&connection)?;
         let status = api.status(None)?;
@@ -92,11 +94,15 @@ impl Finish {
                     .report
                     .postponed
                     .iter()
-                    .map(|statement| rows(&mut api.session, statement));
+                    .map(|statement| query_rows(&mut api.session, statement));
                 failures.extend(results.filter_map(|result| Some(redact(&result.err()?))));
             }
             Some(state) if state.report.finished.is_some() => {}
-            _ => return Err(format!("no migration is open on {}", connection.name()).into()),
+            _ => {
+                return Err(
+                    format!("no migration is open on {}", connection.redacted_url()).into(),
+                );
+            }
         }
         failures.iter().for_each(|failure| warn(failure));
         if !failures.is_empty() {
@@ -105,14 +111,14 @@ impl Finish {
             } else {
                 "fix the errors and retry, or add --force"
             };
-            return Err(Partly(format!(
+            return Err(PartialFailure(format!(
                 "{} failed; {advice}",
-                count(failures.len() as u64, "step")
+                format_count(failures.len() as u64, "step")
             ))
             .into());
         }
         if let Some(state) = &mut state {
-            state.add(Step::Finished(now()))?;
+            state.add(ReportEntry::Finished(now_ns()))?;
         }
         print("migration finished\n");
         Ok(())
@@ -123,10 +129,10 @@ impl Finish {
         &self,
         api: &mut NodeApi,
         status: &migration_protocol::Status,
-    ) -> Result<Vec<String>, Failed> {
-        let obstacles: Vec<String> = api.call("obstacles", &())?;
-        obstacles.iter().for_each(|obstacle| warn(obstacle));
-        if !obstacles.is_empty() && !self.force {
+    ) -> Result<Vec<String>, CommandError> {
+        let blockers: Vec<String> = api.call("obstacles", &())?;
+        blockers.iter().for_each(|blocker| warn(blocker));
+        if !blockers.is_empty() && !self.force {
             return Err(
                 "stop InfluxDB and run `hyperbytedb migrate run` one last time, or add --force"
                     .into(),
@@ -137,7 +143,7 @@ impl Finish {
                 continue;
             };
             if !run.is_from_directory {
-                let as_of = time(run.as_of_ns);
+                let as_of = format_time(run.as_of_ns);
                 warn(&format!(
                     "note: {name:?} matches InfluxDB as of {as_of}; later changes in InfluxDB are not migrated"
                 ));
@@ -148,7 +154,7 @@ impl Finish {
                 ));
             }
         }
-        let failures = start_queries(&mut api.session, status)?;
+        let failures = start_continuous_queries(&mut api.session, status)?;
         if failures.is_empty() || self.force {
             api.call::<()>("close", &CloseRequest { is_finished: true })?;
         }
@@ -161,10 +167,10 @@ fn redact(error: &ConnectionError) -> String {
 }
 
 /// Creates the continuous queries, and backfills the period in which InfluxDB received only some writes, or none.
-fn start_queries(
-    session: &mut Session,
+fn start_continuous_queries(
+    session: &mut HttpSession,
     status: &migration_protocol::Status,
-) -> Result<Vec<String>, Failed> {
+) -> Result<Vec<String>, CommandError> {
     let databases = status
         .databases
         .values()
@@ -180,11 +186,11 @@ fn start_queries(
         .flatten()
         .chain(status.opened_ns)
         .min()
-        .unwrap_or_else(now)
+        .unwrap_or_else(now_ns)
         - BACKFILL_MARGIN_NS;
     let (mut failures, mut created) = (Vec::new(), Vec::new());
     for statement in databases.iter().flat_map(|database| &database.queries) {
-        match (rows(session, statement), parse_statement(statement)) {
+        match (query_rows(session, statement), parse_statement(statement)) {
             (Ok(_), Ok(Statement::CreateContinuousQuery(query))) => created.push(query),
             (Ok(_), _) => {}
             (Err(error), _)
@@ -199,40 +205,40 @@ fn start_queries(
             (Err(error), _) => failures.push(redact(&error)),
         }
     }
-    let number = created.len();
-    created.retain(CreateContinuousQuery::computes_intervals);
+    let created_count = created.len();
+    created.retain(CreateContinuousQuery::aggregates_by_time);
     // A backfill only waits for those that exist when it starts, so queries that read no other's results go first.
-    let mut waiting: Vec<&CreateContinuousQuery> = created.iter().collect();
-    while !waiting.is_empty() {
+    let mut pending: Vec<&CreateContinuousQuery> = created.iter().collect();
+    while !pending.is_empty() {
         let is_blocked = |query: &CreateContinuousQuery| {
-            waiting
+            pending
                 .iter()
-                .any(|other| *other != query && feeds(other, query))
+                .any(|other| *other != query && writes_input_for(other, query))
         };
         let (mut blocked, mut ready): (Vec<_>, Vec<_>) =
-            waiting.iter().partition(|query| is_blocked(query));
+            pending.iter().partition(|query| is_blocked(query));
         if ready.is_empty() {
             ready = std::mem::take(&mut blocked);
         }
         for query in ready {
-            let error = rows(session, &backfill_statement(query, since_ns))
+            let error = query_rows(session, &backfill_statement(query, since_ns))
                 .err()
                 .map(|error| redact(&error));
             // An interrupted `finish` has started it.
             failures.extend(error.filter(|error| !error.contains("is being backfilled already")));
         }
-        waiting = blocked;
+        pending = blocked;
     }
     failures.extend(wait_for_backfills(session, &created)?);
     print(&format!(
-        "continuous queries: {number} created, {} backfilled\n",
+        "continuous queries: {created_count} created, {} backfilled\n",
         created.len()
     ));
     Ok(failures)
 }
 
 /// Returns true if one query writes into a policy that another reads. Stored queries name both in full.
-fn feeds(writer: &CreateContinuousQuery, reader: &CreateContinuousQuery) -> bool {
+fn writes_input_for(writer: &CreateContinuousQuery, reader: &CreateContinuousQuery) -> bool {
     let Some(target) = &writer.select.target else {
         return false;
     };
@@ -262,16 +268,16 @@ fn backfill_statement(query: &CreateContinuousQuery, since_ns: i64) -> String {
     )
 }
 
-const STALLED: &str = "is stalled: are continuous queries enabled on the node?";
+const STALLED_MESSAGE: &str = "is stalled: are continuous queries enabled on the node?";
 
 /// Waits until no backfill of the queries runs. Returns the reasons of those that are not finished.
 fn wait_for_backfills(
-    session: &mut Session,
+    session: &mut HttpSession,
     queries: &[CreateContinuousQuery],
-) -> Result<Vec<String>, Failed> {
+) -> Result<Vec<String>, CommandError> {
     let (mut progress, mut progressed_at) = (Vec::new(), Instant::now());
     loop {
-        let mut backfills = rows(session, "SHOW BACKFILLS")?;
+        let mut backfills = query_rows(session, "SHOW BACKFILLS")?;
         backfills.retain(|row| {
             queries
                 .iter()
@@ -286,7 +292,7 @@ fn wait_for_backfills(
         }
         let is_running = |state: &str| matches!(state, "waiting" | "running");
         if backfills.iter().any(|row| is_running(row.text("state")))
-            && progressed_at.elapsed() < BACKFILL_STALL
+            && progressed_at.elapsed() < BACKFILL_STALL_TIMEOUT
         {
             std::thread::sleep(POLL_INTERVAL);
             continue;
@@ -297,13 +303,13 @@ fn wait_for_backfills(
             .map(|row| {
                 let (name, state) = (row.text("name"), row.text("state"));
                 let reason = if is_running(state) {
-                    STALLED.to_string()
+                    STALLED_MESSAGE.to_string()
                 } else {
                     format!("is {state}")
                 };
                 format!(
                     "{}the backfill of {name:?} on {:?} {reason}",
-                    prefix(row.text("error")),
+                    error_prefix(row.text("error")),
                     row.series
                 )
             });
@@ -311,7 +317,7 @@ fn wait_for_backfills(
     }
 }
 
-fn prefix(error: &str) -> String {
+fn error_prefix(error: &str) -> String {
     if error.is_empty() {
         String::new()
     } else {

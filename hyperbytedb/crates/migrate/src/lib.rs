@@ -7,8 +7,8 @@
 //! (`worker`, `verification`). The state file only serves `migrate status`.
 
 mod chunks;
+mod continuous_queries;
 mod finish;
-mod later;
 mod losses;
 mod node_api;
 mod plan;
@@ -31,12 +31,12 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand, ValueEnum};
 use client::connection::Connection;
-use client::output::ended;
+use client::output::report_outcome;
 use client::server_url::parse_database_url;
 use url::Url;
 
-use selection::Selection;
-pub use shadow::Shadow;
+use selection::MigrationSelection;
+pub use shadow::ShadowCommand;
 use source::SourceOptions;
 
 /// The name of the subscriptions by which InfluxDB copies new points to the node.
@@ -46,30 +46,30 @@ const PROBE_DATABASE: &str = "_hyperbytedb_probe";
 
 /// Copy databases and users from InfluxDB 1.x to this node, and verify that nothing is missing
 #[derive(Debug, Clone, Args)]
-pub struct Migrate {
+pub struct MigrateCommand {
     #[command(subcommand)]
-    command: Command,
+    command: MigrateSubcommand,
 }
 
 #[derive(Debug, Clone, Subcommand)]
-enum Command {
+enum MigrateSubcommand {
     /// Show what would be copied and list unreadable data, without writing anything
-    Plan(plan::Plan),
+    Plan(plan::PlanCommand),
     /// Copy the schema, the users and all points, and verify them.
     ///
     /// Safe to repeat: each run applies the changes made in InfluxDB, including deletes, and never reverts changes that
     /// clients made on this node. Exit status: 3 if something could not be read or created, 5 if values are missing.
-    Run(run::Run),
+    Run(run::RunCommand),
     /// Compare every value in InfluxDB with this node, without writing anything.
     ///
     /// The exit status is 5 if a value is missing or differs, and 3 if the source cannot be read completely.
-    Verify(run::Verify),
+    Verify(run::VerifyCommand),
     /// Show the result of the last run
-    Status(finish::Status),
+    Status(finish::StatusCommand),
     /// End the migration after the final run: create the continuous queries and backfill their results
-    Finish(finish::Finish),
+    Finish(finish::FinishCommand),
     /// Cancel the migration. Copied data is kept, and continuous queries are not created
-    Cancel(finish::Cancel),
+    Cancel(finish::CancelCommand),
 }
 
 /// The node that is migrated to.
@@ -85,7 +85,7 @@ pub struct TargetOptions {
 impl TargetOptions {
     fn connection(&self) -> Connection {
         match &self.to {
-            Some(url) => self.connection.clone().at(url.clone()),
+            Some(url) => self.connection.clone().with_url(url.clone()),
             None => self.connection.clone(),
         }
     }
@@ -93,20 +93,20 @@ impl TargetOptions {
 
 /// The source and the target of a migration.
 #[derive(Debug, Clone, Args)]
-pub struct Task {
+pub struct MigrationArgs {
     #[command(flatten)]
     source: SourceOptions,
     #[command(flatten)]
     target: TargetOptions,
     #[command(flatten)]
-    selection: Selection,
+    selection: MigrationSelection,
     /// Parts of the schema to skip
     #[arg(long, value_delimiter = ',')]
-    skip: Vec<Part>,
+    skip: Vec<SchemaPart>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Part {
+enum SchemaPart {
     Users,
     /// Continuous queries
     Cqs,
@@ -115,32 +115,32 @@ enum Part {
 
 /// The file with the report of a migration.
 #[derive(Debug, Clone, Args)]
-pub struct StateFile {
+pub struct StateFileArgs {
     /// Report file for `migrate status`; migration progress itself is stored on the node
     #[arg(long, default_value = "migration.jsonl")]
     state: PathBuf,
 }
 
-impl Task {
-    fn wants(&self, part: Part) -> bool {
+impl MigrationArgs {
+    fn includes(&self, part: SchemaPart) -> bool {
         !self.skip.contains(&part)
     }
 }
 
 /// Runs `hyperbytedb shadow`.
 #[must_use]
-pub fn run_shadow(shadow: &Shadow) -> ExitCode {
-    ended(shadow.run())
+pub fn run_shadow(command: &ShadowCommand) -> ExitCode {
+    report_outcome(command.run())
 }
 
 #[must_use]
-pub fn run(migrate: &Migrate) -> ExitCode {
-    ended(match &migrate.command {
-        Command::Plan(plan) => plan.show(),
-        Command::Run(run) => run.run(),
-        Command::Verify(verify) => verify.run(),
-        Command::Status(status) => status.show(),
-        Command::Finish(finish) => finish.run(),
-        Command::Cancel(cancel) => cancel.run(),
+pub fn run(command: &MigrateCommand) -> ExitCode {
+    report_outcome(match &command.command {
+        MigrateSubcommand::Plan(plan) => plan.show(),
+        MigrateSubcommand::Run(run) => run.run(),
+        MigrateSubcommand::Verify(verify) => verify.run(),
+        MigrateSubcommand::Status(status) => status.show(),
+        MigrateSubcommand::Finish(finish) => finish.run(),
+        MigrateSubcommand::Cancel(cancel) => cancel.run(),
     })
 }

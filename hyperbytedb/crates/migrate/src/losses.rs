@@ -10,13 +10,13 @@ pub const EXPIRED: &str = "older than the retention policy keeps points";
 pub const EXPIRED_BY_CLIENT: &str =
     "older than the duration that a client has given the retention policy here";
 /// The reason for points that InfluxDB keeps and the node would not.
-pub const EXPIRED_HERE: &str =
+pub const EXPIRED_ON_NODE: &str =
     "the retention policy here is shorter than in InfluxDB: lengthen it and run again";
 /// The reason for strings that are copied as InfluxDB shows them.
 pub const NOT_UTF8: &str =
     "texts that are not UTF-8 have U+FFFD for each wrong byte, as in InfluxDB's JSON";
 
-pub struct Loss {
+pub struct DataLoss {
     /// The number of values, or of corrupt parts.
     pub count: u64,
     pub reason: String,
@@ -25,7 +25,7 @@ pub struct Loss {
 
 /// Losses by reason.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Losses(pub BTreeMap<String, LossTotal>);
+pub struct LossSummary(pub BTreeMap<String, LossTotal>);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LossTotal {
@@ -35,14 +35,14 @@ pub struct LossTotal {
     pub location: String,
 }
 
-impl Losses {
+impl LossSummary {
     /// Returns true if InfluxDB would still show something that the node lacks.
     pub fn is_serious(&self) -> bool {
         let harmless = [EXPIRED, EXPIRED_BY_CLIENT, NOT_UTF8];
         self.0.keys().any(|reason| !harmless.contains(&&**reason))
     }
 
-    pub fn add(&mut self, loss: Loss) {
+    pub fn add(&mut self, loss: DataLoss) {
         let total = self.0.entry(loss.reason).or_insert_with(|| LossTotal {
             count: 0,
             location: loss.location,
@@ -52,7 +52,7 @@ impl Losses {
 
     pub fn extend(&mut self, other: &Self) {
         for (reason, total) in &other.0 {
-            self.add(Loss {
+            self.add(DataLoss {
                 count: total.count,
                 reason: reason.clone(),
                 location: total.location.clone(),

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::connection::{Connection, Session};
-use client::output::{Failed, warn};
+use client::connection::{Connection, HttpSession};
+use client::output::{CommandError, warn};
 use hyper::Method;
 use migration_protocol::{Status, StatusRequest};
 use serde::Serialize;
@@ -13,22 +13,22 @@ use serde::de::DeserializeOwned;
 /// The node may read a whole shard before it responds.
 const TIMEOUT: Duration = Duration::from_secs(3600);
 /// All operations can be repeated. A cluster is unavailable for some seconds when its leader fails.
-const ATTEMPTS: u32 = 30;
+const MAX_ATTEMPTS: u32 = 30;
 
 pub struct NodeApi {
-    pub session: Session,
-    name: String,
+    pub session: HttpSession,
+    url: String,
 }
 
 impl NodeApi {
-    pub fn new(connection: &Connection) -> Result<Self, Failed> {
+    pub fn new(connection: &Connection) -> Result<Self, CommandError> {
         Ok(Self {
             session: connection.session()?,
-            name: connection.name(),
+            url: connection.redacted_url(),
         })
     }
 
-    pub fn status(&mut self, as_of_ns: Option<i64>) -> Result<Status, Failed> {
+    pub fn status(&mut self, as_of_ns: Option<i64>) -> Result<Status, CommandError> {
         self.call("status", &StatusRequest { as_of_ns })
     }
 
@@ -36,7 +36,7 @@ impl NodeApi {
         &mut self,
         operation: &str,
         request: &impl Serialize,
-    ) -> Result<T, Failed> {
+    ) -> Result<T, CommandError> {
         self.post(operation, &serde_json::to_vec(request)?.into())
     }
 
@@ -44,27 +44,27 @@ impl NodeApi {
         &mut self,
         operation: &str,
         body: &Bytes,
-    ) -> Result<T, Failed> {
+    ) -> Result<T, CommandError> {
         let path = format!("/api/v1/migration/{operation}");
         let mut attempt = 1;
         loop {
-            let reply = self.session.send(
+            let response = self.session.send(
                 Method::POST,
                 &path,
                 "application/json",
                 body.clone(),
                 TIMEOUT,
             )?;
-            if reply.status == 404 && operation == "status" {
-                let name = &self.name;
+            if response.status == 404 && operation == "status" {
+                let url = &self.url;
                 return Err(format!(
-                    "{name} is not a HyperbyteDB node, or is too old for this command: check --to, or upgrade the node"
+                    "{url} is not a HyperbyteDB node, or is too old for this command: check --to, or upgrade the node"
                 )
                 .into());
             }
-            let is_temporary = reply.status == 503 && attempt < ATTEMPTS;
-            match self.session.accepted(reply) {
-                Ok(body) => return Ok(serde_json::from_slice(&self.session.read_whole(body)?)?),
+            let is_temporary = response.status == 503 && attempt < MAX_ATTEMPTS;
+            match self.session.check_status(response) {
+                Ok(body) => return Ok(serde_json::from_slice(&self.session.read_to_end(body)?)?),
                 Err(error) if is_temporary => {
                     warn(&format!("the node is unavailable, retrying: {error}"))
                 }

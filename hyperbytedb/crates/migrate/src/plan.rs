@@ -3,30 +3,32 @@
 use std::time::Instant;
 
 use clap::Args;
-use client::output::{Failed, aligned, bytes, count, on_a_line, print, time};
+use client::output::{
+    CommandError, escape_line, format_bytes, format_count, format_table, format_time, print,
+};
 use influxdb_files::{Database, RetentionPolicy};
 use migration_protocol::Status;
 use migration_protocol::describe_duration;
 
-use super::Task;
-use super::selection::Selection;
-use super::source::{Shard, Source};
+use super::MigrationArgs;
+use super::selection::MigrationSelection;
+use super::source::{MigrationSource, SourceShard};
 
 /// The size of a shard that is read within seconds.
 const SAMPLE_BYTES: u64 = 256 << 20;
 
 #[derive(Debug, Clone, Args)]
-pub struct Plan {
+pub struct PlanCommand {
     #[command(flatten)]
-    pub task: Task,
+    pub task: MigrationArgs,
 }
 
-impl Plan {
+impl PlanCommand {
     /// Prints what a run would copy.
     ///
     /// # Errors
     /// When the source has no InfluxDB data, or a selected database is missing.
-    pub fn show(&self) -> Result<(), Failed> {
+    pub fn show(&self) -> Result<(), CommandError> {
         let source = self.task.source.open()?;
         let schema = source.schema();
         self.task.selection.resolve(schema, &Status::default())?;
@@ -39,25 +41,26 @@ impl Plan {
             .to_vec(),
         ];
         for database in &schema.databases {
-            if let Some(target) = self.task.selection.target(&database.name) {
+            if let Some(target) = self.task.selection.target_name(&database.name) {
                 let policies = database.policies.iter();
-                let policies = policies.filter(|own| self.task.selection.wants_policy(&own.name));
-                rows.extend(policies.map(|policy| row_of(database, target, policy, &shards)));
+                let policies =
+                    policies.filter(|policy| self.task.selection.includes_policy(&policy.name));
+                rows.extend(policies.map(|policy| policy_row(database, target, policy, &shards)));
             }
         }
-        let mut text = aligned(&rows);
-        let queries = continuous_queries(&schema.databases, &self.task.selection);
+        let mut text = format_table(&rows);
+        let query_count = count_continuous_queries(&schema.databases, &self.task.selection);
         text.push_str(&format!(
             "{}; {}, to be created by `hyperbytedb migrate finish`\n",
-            count(schema.users.len() as u64, "user"),
-            match queries {
+            format_count(schema.users.len() as u64, "user"),
+            match query_count {
                 1 => "1 continuous query".to_string(),
-                queries => format!("{queries} continuous queries"),
+                query_count => format!("{query_count} continuous queries"),
             }
         ));
-        let (notes, problems) = source.remarks();
+        let (notes, problems) = source.notes_and_problems();
         for note in problems.into_iter().chain(notes) {
-            text.push_str(&on_a_line(&note));
+            text.push_str(&escape_line(&note));
             text.push('\n');
         }
         print(&text);
@@ -65,11 +68,16 @@ impl Plan {
     }
 
     /// Reads one shard to estimate how much there is in all of them.
-    fn estimate(&self, source: &Source, shards: &[Shard]) -> Result<(), Failed> {
+    fn estimate(
+        &self,
+        source: &MigrationSource,
+        shards: &[SourceShard],
+    ) -> Result<(), CommandError> {
         let shards = shards.iter().enumerate();
-        let selected = |shard: &Shard| self.task.selection.target(&shard.database).is_some();
+        let is_selected =
+            |shard: &SourceShard| self.task.selection.target_name(&shard.database).is_some();
         let selected: Vec<_> = shards
-            .filter(|(_, shard)| selected(shard) && shard.bytes > 0)
+            .filter(|(_, shard)| is_selected(shard) && shard.bytes > 0)
             .collect();
         let small = selected
             .iter()
@@ -79,56 +87,58 @@ impl Plan {
         else {
             return Ok(());
         };
-        let (began, mut values) = (Instant::now(), 0);
-        source.open_shard(sample).read(&mut |piece| {
-            if let Ok(table) = piece {
+        let (started_at, mut values) = (Instant::now(), 0);
+        source.open_shard(sample).read(&mut |result| {
+            if let Ok(table) = result {
                 values += table.rows() * table.fields.len();
             }
             Ok(())
         })?;
         let total: u64 = selected.iter().map(|(_, shard)| shard.bytes).sum();
-        let share = total as f64 / sample.bytes as f64;
+        let scale = total as f64 / sample.bytes as f64;
         print(&format!(
             "{}, about {:.1} million values (estimated from one shard); reading takes {:.0} s on one CPU, and writing to the node takes longer\n",
-            bytes(total),
-            values as f64 * share / 1e6,
-            began.elapsed().as_secs_f64() * share
+            format_bytes(total),
+            values as f64 * scale / 1e6,
+            started_at.elapsed().as_secs_f64() * scale
         ));
         Ok(())
     }
 }
 
 /// The number of continuous queries in the selected databases.
-fn continuous_queries(databases: &[Database], selection: &Selection) -> usize {
+fn count_continuous_queries(databases: &[Database], selection: &MigrationSelection) -> usize {
     let selected = databases.iter();
-    let selected = selected.filter(|own| selection.target(&own.name).is_some());
-    selected.map(|own| own.continuous_queries.len()).sum()
+    let selected = selected.filter(|database| selection.target_name(&database.name).is_some());
+    selected
+        .map(|database| database.continuous_queries.len())
+        .sum()
 }
 
-fn row_of(
+fn policy_row(
     database: &Database,
     target: &str,
     policy: &RetentionPolicy,
-    shards: &[Shard],
+    shards: &[SourceShard],
 ) -> Vec<String> {
-    let is_own =
-        |shard: &&Shard| (&shard.database, &shard.policy) == (&database.name, &policy.name);
-    let own: Vec<&Shard> = shards.iter().filter(is_own).collect();
+    let is_in_policy =
+        |shard: &&SourceShard| (&shard.database, &shard.policy) == (&database.name, &policy.name);
+    let policy_shards: Vec<&SourceShard> = shards.iter().filter(is_in_policy).collect();
     let name = match target == database.name {
         true => database.name.clone(),
         false => format!("{} as {target}", database.name),
     };
     let times = [
-        own.iter().map(|shard| shard.start).min(),
-        own.iter().map(|shard| shard.end).max(),
+        policy_shards.iter().map(|shard| shard.start).min(),
+        policy_shards.iter().map(|shard| shard.end).max(),
     ];
-    let [first, last] = times.map(|own| own.map_or_else(|| "-".to_string(), time));
+    let [first, last] = times.map(|bound| bound.map_or_else(|| "-".to_string(), format_time));
     vec![
         name,
         policy.name.clone(),
         describe_duration(policy.duration),
-        own.len().to_string(),
-        bytes(own.iter().map(|shard| shard.bytes).sum()),
+        policy_shards.len().to_string(),
+        format_bytes(policy_shards.iter().map(|shard| shard.bytes).sum()),
         first,
         last,
     ]
@@ -141,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queries_of_other_databases_do_not_count() {
+    fn query_count_ignores_unselected_databases() {
         let database = |name: &str, queries: usize| Database {
             name: name.to_string(),
             default_policy: String::new(),
@@ -154,9 +164,11 @@ mod tests {
                 .collect(),
         };
         let databases = [database("a", 1), database("b", 2), database("_internal", 4)];
-        let counted = |names: &[&str]| continuous_queries(&databases, &Selection::of(names));
-        assert_eq!(counted(&[]), 3);
-        assert_eq!(counted(&["b:c"]), 2);
-        assert_eq!(counted(&["a", "_internal"]), 5);
+        let count_queries = |names: &[&str]| {
+            count_continuous_queries(&databases, &MigrationSelection::from_databases(names))
+        };
+        assert_eq!(count_queries(&[]), 3);
+        assert_eq!(count_queries(&["b:c"]), 2);
+        assert_eq!(count_queries(&["a", "_internal"]), 5);
     }
 }

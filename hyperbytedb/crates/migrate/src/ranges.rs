@@ -3,18 +3,22 @@
 //! The ranges of a completely known policy cover all time, not only that of its shards. Points that were copied into a
 //! shard which InfluxDB has dropped since are thus removed with the next range.
 
-use super::source::Shard;
+use super::source::SourceShard;
 
 #[derive(Debug, Clone)]
 pub struct ShardRange {
     /// Nanoseconds since 1970, both ends included.
     pub time: (i64, i64),
     /// Usually one. Shards overlap after a change of the shard duration.
-    pub shards: Vec<Shard>,
+    pub shards: Vec<SourceShard>,
 }
 
 /// The ranges within the `selected` times, in the order of time.
-pub fn divide(mut shards: Vec<Shard>, is_complete: bool, selected: (i64, i64)) -> Vec<ShardRange> {
+pub fn split_into_ranges(
+    mut shards: Vec<SourceShard>,
+    is_complete: bool,
+    selected: (i64, i64),
+) -> Vec<ShardRange> {
     shards.sort_by_key(|shard| (shard.start, shard.id));
     let mut ranges: Vec<ShardRange> = Vec::new();
     for shard in shards {
@@ -58,7 +62,7 @@ mod tests {
     use super::*;
 
     fn times(shards: &[(i64, i64)], is_complete: bool, selected: (i64, i64)) -> Vec<(i64, i64)> {
-        let shards = shards.iter().map(|&(start, end)| Shard {
+        let shards = shards.iter().map(|&(start, end)| SourceShard {
             index: 0,
             database: String::new(),
             policy: String::new(),
@@ -67,7 +71,7 @@ mod tests {
             end,
             bytes: 0,
         });
-        let ranges = divide(shards.collect(), is_complete, selected);
+        let ranges = split_into_ranges(shards.collect(), is_complete, selected);
         ranges.iter().map(|range| range.time).collect()
     }
 

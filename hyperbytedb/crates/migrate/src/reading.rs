@@ -3,24 +3,24 @@
 use std::borrow::Cow;
 use std::collections::HashSet;
 
-use client::output::Failed;
+use client::output::CommandError;
 use points::{FieldColumn, Table, Values};
 
-use super::losses::{EXPIRED, Loss, Losses};
+use super::losses::{DataLoss, EXPIRED, LossSummary};
 use super::source::OpenShard;
 
 /// The times of the points that the node gets, in nanoseconds since 1970.
 #[derive(Debug, Clone, Copy)]
-pub struct Window {
+pub struct CopyWindow {
     /// The selected times, both inclusive.
     pub first: i64,
     pub last: i64,
     /// The node removes earlier points.
-    pub kept_since: i64,
+    pub retained_since: i64,
     /// InfluxDB removes earlier points.
-    pub source_kept_since: i64,
+    pub source_retained_since: i64,
     /// The reason for the points between the two.
-    pub shortened: &'static str,
+    pub expiry_reason: &'static str,
     /// Earlier points are copied but not compared, because they may have expired by then.
     pub compared_since: i64,
 }
@@ -28,27 +28,30 @@ pub struct Window {
 /// Reads shards and passes on the points to store. Returns the losses.
 ///
 /// # Errors
-/// When a server stops responding, and the errors of `take`.
-pub fn read(
+/// When a server stops responding, and the errors of `on_table`.
+pub fn read_shards(
     shards: Vec<OpenShard<'_>>,
-    window: Window,
-    take: &mut dyn FnMut(&Table) -> Result<(), Failed>,
-) -> Result<Losses, Failed> {
-    let mut lost = Losses::default();
+    window: CopyWindow,
+    on_table: &mut dyn FnMut(&Table) -> Result<(), CommandError>,
+) -> Result<LossSummary, CommandError> {
+    let mut losses = LossSummary::default();
     for shard in shards {
-        shard.read(&mut |piece| {
-            let table = piece.map_err(|loss| lost.add(loss)).ok();
-            let Some(table) = table.and_then(|table| selected(table, window, &mut lost)) else {
+        shard.read(&mut |result| {
+            let table = result.map_err(|loss| losses.add(loss)).ok();
+            let Some(table) = table.and_then(|table| filter_to_window(table, window, &mut losses))
+            else {
                 return Ok(());
             };
-            storable(table, &mut lost).iter().try_for_each(&mut *take)
+            split_into_writable(table, &mut losses)
+                .iter()
+                .try_for_each(&mut *on_table)
         })?;
     }
-    Ok(lost)
+    Ok(losses)
 }
 
 /// The rows of a series between two times, both inclusive; `None` if there are none.
-pub fn between(table: &Table, first: i64, last: i64) -> Option<Cow<'_, Table>> {
+pub fn rows_between(table: &Table, first: i64, last: i64) -> Option<Cow<'_, Table>> {
     let start = table.times.partition_point(|time| *time < first);
     let end = table.times.partition_point(|time| *time <= last);
     match start..end {
@@ -58,26 +61,29 @@ pub fn between(table: &Table, first: i64, last: i64) -> Option<Cow<'_, Table>> {
     }
 }
 
-fn selected(table: Table, window: Window, lost: &mut Losses) -> Option<Table> {
-    let before = |limit: i64| {
+fn filter_to_window(table: Table, window: CopyWindow, losses: &mut LossSummary) -> Option<Table> {
+    let rows_before = |limit: i64| {
         let limit = limit.clamp(window.first, window.last.saturating_add(1));
         table.times.partition_point(|time| *time < limit)
     };
-    let expired = before(window.kept_since.min(window.source_kept_since));
+    let expired = rows_before(window.retained_since.min(window.source_retained_since));
     for (count, reason) in [
-        (expired - before(window.first), EXPIRED),
-        (before(window.kept_since) - expired, window.shortened),
+        (expired - rows_before(window.first), EXPIRED),
+        (
+            rows_before(window.retained_since) - expired,
+            window.expiry_reason,
+        ),
     ] {
         if count > 0 {
-            lost.add(Loss {
+            losses.add(DataLoss {
                 count: count as u64,
                 reason: reason.to_string(),
                 location: table.measurement.clone(),
             });
         }
     }
-    let first = window.first.max(window.kept_since);
-    match between(&table, first, window.last)? {
+    let first = window.first.max(window.retained_since);
+    match rows_between(&table, first, window.last)? {
         Cow::Owned(rows) => Some(rows),
         Cow::Borrowed(_) => Some(table),
     }
@@ -85,14 +91,14 @@ fn selected(table: Table, window: Window, lost: &mut Losses) -> Option<Table> {
 
 /// Splits a table if a write cannot express it: with two types of a field, or with numbers that are not finite, which are
 /// left out.
-fn storable(mut table: Table, lost: &mut Losses) -> Vec<Table> {
+fn split_into_writable(mut table: Table, losses: &mut LossSummary) -> Vec<Table> {
     let mut has_gaps = false;
     for field in &mut table.fields {
-        let gone = leave_out_infinite(field);
-        if gone > 0 {
+        let dropped = drop_non_finite(field);
+        if dropped > 0 {
             has_gaps = true;
-            lost.add(Loss {
-                count: gone,
+            losses.add(DataLoss {
+                count: dropped,
                 reason: "infinite numbers, which InfluxQL cannot express".to_string(),
                 location: format!("{} {}", table.measurement, field.name),
             });
@@ -117,23 +123,23 @@ fn storable(mut table: Table, lost: &mut Losses) -> Vec<Table> {
         tables.extend(rows_with_fields(&table));
     }
     // The recursion ends, because there are only five field types.
-    match tables.iter().any(has_two_types) {
+    match tables.iter().any(has_mixed_types) {
         true => tables
             .into_iter()
-            .flat_map(|table| storable(table, lost))
+            .flat_map(|table| split_into_writable(table, losses))
             .collect(),
         false => tables,
     }
 }
 
-fn has_two_types(table: &Table) -> bool {
+fn has_mixed_types(table: &Table) -> bool {
     let mut names = HashSet::new();
     let mut fields = table.fields.iter();
     fields.any(|field| !names.insert(&field.name))
 }
 
 /// Marks infinite numbers as missing. Returns their count.
-fn leave_out_infinite(field: &mut FieldColumn) -> u64 {
+fn drop_non_finite(field: &mut FieldColumn) -> u64 {
     let Values::Float(values) = &mut field.values else {
         return 0;
     };
@@ -143,14 +149,14 @@ fn leave_out_infinite(field: &mut FieldColumn) -> u64 {
     let present = field
         .present
         .get_or_insert_with(|| vec![true; values.len()]);
-    let mut gone = 0;
+    let mut dropped = 0;
     for (value, present) in values.iter_mut().zip(present) {
         if !value.is_finite() {
-            gone += u64::from(*present);
+            dropped += u64::from(*present);
             (*value, *present) = (0.0, false);
         }
     }
-    gone
+    dropped
 }
 
 /// The rows that have a field, in tables without gaps.
@@ -179,43 +185,44 @@ mod tests {
         Table {
             measurement: "m".to_string(),
             series: vec![TagSet::default()],
-            series_of_row: vec![0; 4],
+            series_indexes: vec![0; 4],
             times: vec![1, 2, 3, 4],
             fields,
         }
     }
 
     #[test]
-    fn a_second_type_and_infinite_numbers_make_other_tables() {
+    fn mixed_types_and_infinities_split_table() {
         let infinite = Values::Float(vec![1.0, f64::INFINITY, 3.0, 4.0]);
         let second = field(
             "f",
             Values::Integer(vec![0, 0, 7, 0]),
             Some(vec![false, false, true, false]),
         );
-        let mut lost = Losses::default();
-        let tables = storable(table(vec![field("f", infinite, None), second]), &mut lost);
+        let mut losses = LossSummary::default();
+        let tables =
+            split_into_writable(table(vec![field("f", infinite, None), second]), &mut losses);
         let rows: Vec<_> = tables.iter().map(|table| table.times.clone()).collect();
         assert_eq!(rows, [vec![1], vec![3, 4], vec![3]]);
         assert!(tables.iter().all(|table| table.fields.len() == 1));
-        let counts: Vec<u64> = lost.0.values().map(|part| part.count).collect();
+        let counts: Vec<u64> = losses.0.values().map(|total| total.count).collect();
         assert_eq!(counts, [1]);
     }
 
     #[test]
-    fn points_outside_of_the_window_stay() {
-        let window = Window {
+    fn points_outside_window_are_not_copied() {
+        let window = CopyWindow {
             first: 0,
             last: 3,
-            kept_since: 2,
-            source_kept_since: 2,
-            shortened: "",
+            retained_since: 2,
+            source_retained_since: 2,
+            expiry_reason: "",
             compared_since: 2,
         };
         let values = Values::Boolean(vec![true; 4]);
-        let mut lost = Losses::default();
-        let kept = selected(table(vec![field("b", values, None)]), window, &mut lost);
-        assert_eq!(kept.unwrap().times, [2, 3]);
-        assert_eq!(lost.0.values().next().unwrap().count, 1);
+        let mut losses = LossSummary::default();
+        let retained = filter_to_window(table(vec![field("b", values, None)]), window, &mut losses);
+        assert_eq!(retained.unwrap().times, [2, 3]);
+        assert_eq!(losses.0.values().next().unwrap().count, 1);
     }
 }

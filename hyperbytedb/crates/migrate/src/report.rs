@@ -3,30 +3,33 @@
 use std::collections::BTreeMap;
 
 use client::connection::ConnectionError;
-use client::output::{Failed, Partly, aligned, bytes, count, on_a_line, print, print_json, time};
+use client::output::{
+    CommandError, PartialFailure, escape_line, format_bytes, format_count, format_table,
+    format_time, print, print_json,
+};
 use observability::secrets::redact_urls_in;
-use storage::migration::Outcome;
+use storage::migration::ValueOutcome;
 
-use super::losses::Losses;
-use super::run::now;
-use super::state::{CopiedShard, Difference, PolicyReport, Report, Step};
+use super::losses::LossSummary;
+use super::run::now_ns;
+use super::state::{CopiedShard, MigrationReport, PolicyReport, ReportEntry, ValueDifference};
 use super::verification::is_fault;
-use super::worker::{Job, JobResult};
+use super::worker::{JobResult, MigrationJob};
 
 /// The number of differences that are printed.
-const SHOWN: usize = 20;
+const MAX_PRINTED_DIFFERENCES: usize = 20;
 /// The number of differences that are kept for each policy.
-const KEPT: usize = 100;
+const MAX_STORED_DIFFERENCES: usize = 100;
 
 /// Builds the report entries for the given jobs.
-pub fn steps(
-    jobs: &[Job],
+pub fn build_entries(
+    jobs: &[MigrationJob],
     results: &[JobResult],
     notes: Vec<String>,
     problems: Vec<String>,
-) -> Vec<Step> {
-    let mut steps: Vec<Step> = notes.into_iter().map(Step::Noted).collect();
-    steps.extend(problems.into_iter().map(Step::Failed));
+) -> Vec<ReportEntry> {
+    let mut entries: Vec<ReportEntry> = notes.into_iter().map(ReportEntry::Note).collect();
+    entries.extend(problems.into_iter().map(ReportEntry::Failed));
     let mut policies: BTreeMap<_, PolicyReport> = BTreeMap::new();
     for (job, result) in jobs.iter().zip(results) {
         let (database, name) = (&job.source_database, &job.scope.policy);
@@ -34,24 +37,24 @@ pub fn steps(
         let policy = policies.entry((database, name)).or_default();
         (policy.database, policy.policy) = (database.clone(), name.clone());
         add_result(policy, job, result, shard);
-        steps.push(Step::Copied(CopiedShard {
+        entries.push(ReportEntry::Copied(CopiedShard {
             database: database.clone(),
             policy: name.clone(),
             shard,
             bytes: job.bytes(),
-            at: now(),
+            copied_at_ns: now_ns(),
             seconds: result.seconds,
             first: job.scope.time.0,
             last: job.scope.time.1,
             digest: result.digest,
-            lost: result.losses.clone(),
+            losses: result.losses.clone(),
         }));
     }
-    steps.extend(policies.into_values().map(Step::Verified));
-    steps
+    entries.extend(policies.into_values().map(ReportEntry::Verified));
+    entries
 }
 
-fn add_result(policy: &mut PolicyReport, job: &Job, result: &JobResult, shard: u64) {
+fn add_result(policy: &mut PolicyReport, job: &MigrationJob, result: &JobResult, shard: u64) {
     policy.shards += job.range.shards.len();
     policy.unchanged_shards += if result.is_unchanged {
         job.range.shards.len()
@@ -67,36 +70,38 @@ fn add_result(policy: &mut PolicyReport, job: &Job, result: &JobResult, shard: u
     policy
         .differences
         .extend(result.findings.examples.iter().map(|finding| {
-            let (there, here) = match finding.outcome {
-                Outcome::Missing | Outcome::DeletedByClient => (finding.values, 0),
-                Outcome::Different | Outcome::ChangedByClient => (finding.values, finding.values),
-                Outcome::Surplus | Outcome::AddedByClient | Outcome::LaterCopy => {
+            let (source_values, node_values) = match finding.outcome {
+                ValueOutcome::Missing | ValueOutcome::DeletedByClient => (finding.values, 0),
+                ValueOutcome::Different | ValueOutcome::ChangedByClient => {
+                    (finding.values, finding.values)
+                }
+                ValueOutcome::Surplus | ValueOutcome::AddedByClient | ValueOutcome::LaterCopy => {
                     (0, finding.values)
                 }
             };
-            Difference {
+            ValueDifference {
                 shard,
-                what: finding.field.clone(),
+                subject: finding.field.clone(),
                 outcome: Some(finding.outcome),
-                values_there: there,
-                values_here: here,
+                source_values,
+                node_values,
             }
         }));
     policy
         .differences
         .sort_by_key(|difference| difference.outcome);
-    policy.differences.truncate(KEPT);
+    policy.differences.truncate(MAX_STORED_DIFFERENCES);
 }
 
-fn describe(outcome: Outcome) -> &'static str {
+fn describe(outcome: ValueOutcome) -> &'static str {
     match outcome {
-        Outcome::Missing => "missing",
-        Outcome::Different => "different",
-        Outcome::Surplus => "no longer in InfluxDB",
-        Outcome::ChangedByClient => "changed on the node by a client",
-        Outcome::DeletedByClient => "deleted on the node by a client",
-        Outcome::AddedByClient => "added on the node",
-        Outcome::LaterCopy => "forwarded by InfluxDB after the source snapshot",
+        ValueOutcome::Missing => "missing",
+        ValueOutcome::Different => "different",
+        ValueOutcome::Surplus => "no longer in InfluxDB",
+        ValueOutcome::ChangedByClient => "changed on the node by a client",
+        ValueOutcome::DeletedByClient => "deleted on the node by a client",
+        ValueOutcome::AddedByClient => "added on the node",
+        ValueOutcome::LaterCopy => "forwarded by InfluxDB after the source snapshot",
     }
 }
 
@@ -104,27 +109,31 @@ fn describe(outcome: Outcome) -> &'static str {
 ///
 /// # Errors
 /// When the node lacks something, or not everything was compared.
-pub fn verdict(report: &Report, allows_client_changes: bool) -> Result<(), Failed> {
+pub fn verdict(report: &MigrationReport, allows_client_changes: bool) -> Result<(), CommandError> {
     let outcomes = || {
         report
             .policies
             .iter()
             .flat_map(|policy| policy.totals.keys().copied())
     };
-    let different = |message: &str| Err(ConnectionError::Different(message.to_string()).into());
+    let mismatch = |message: &str| Err(ConnectionError::DataMismatch(message.to_string()).into());
     if outcomes().any(is_fault) {
-        return different("the node's data differs from InfluxDB's: see above");
+        return mismatch("the node's data differs from InfluxDB's: see above");
     }
     if !report.problems.is_empty() || report.policies.iter().any(|policy| policy.is_incomplete) {
-        return Err(Partly(
+        return Err(PartialFailure(
             "some InfluxDB data could not be read or stored: see above".to_string(),
         )
         .into());
     }
-    let is_client_change =
-        |outcome| matches!(outcome, Outcome::ChangedByClient | Outcome::DeletedByClient);
+    let is_client_change = |outcome| {
+        matches!(
+            outcome,
+            ValueOutcome::ChangedByClient | ValueOutcome::DeletedByClient
+        )
+    };
     if !allows_client_changes && outcomes().any(is_client_change) {
-        return different(
+        return mismatch(
             "clients have changed or deleted values on the node; use --allow-client-changes to accept this",
         );
     }
@@ -142,12 +151,12 @@ fn summary(policy: &PolicyReport) -> String {
     }
     match (parts.is_empty(), policy.differences.len()) {
         (true, 0) => "equal".to_string(),
-        (true, differences) => count(differences as u64, "difference"),
+        (true, differences) => format_count(differences as u64, "difference"),
         (false, _) => parts.join(", "),
     }
 }
 
-pub fn show(report: &Report, as_json: bool) {
+pub fn print_report(report: &MigrationReport, as_json: bool) {
     if as_json {
         let mut json = serde_json::json!(report);
         // The destinations of subscriptions may contain passwords.
@@ -174,50 +183,51 @@ pub fn show(report: &Report, as_json: bool) {
             policy.policy.clone(),
             shards,
             values,
-            bytes(policy.bytes),
+            format_bytes(policy.bytes),
             summary(policy),
         ]
     }));
-    let lines = details(report);
-    print(
-        &lines
-            .iter()
-            .fold(aligned(&rows), |text, line| text + &on_a_line(line) + "\n"),
-    );
+    let lines = detail_lines(report);
+    print(&lines.iter().fold(format_table(&rows), |text, line| {
+        text + &escape_line(line) + "\n"
+    }));
 }
 
-fn details(report: &Report) -> Vec<String> {
+fn detail_lines(report: &MigrationReport) -> Vec<String> {
     let mut differences: Vec<_> = report
         .policies
         .iter()
         .flat_map(|policy| &policy.differences)
         .collect();
     differences.sort_by_key(|difference| difference.outcome);
-    let lines = differences.iter().take(SHOWN).map(|difference| {
-        let Difference {
-            shard,
-            what,
-            values_there,
-            values_here,
-            ..
-        } = difference;
-        let outcome = difference
-            .outcome
-            .map_or("values in total, with differences", describe);
-        format!(
-            "shard {shard}: {what}: {} {outcome}",
-            values_there.max(values_here)
-        )
-    });
+    let lines = differences
+        .iter()
+        .take(MAX_PRINTED_DIFFERENCES)
+        .map(|difference| {
+            let ValueDifference {
+                shard,
+                subject,
+                source_values,
+                node_values,
+                ..
+            } = difference;
+            let outcome = difference
+                .outcome
+                .map_or("values in total, with differences", describe);
+            format!(
+                "shard {shard}: {subject}: {} {outcome}",
+                source_values.max(node_values)
+            )
+        });
     let mut lines: Vec<String> = lines.collect();
-    if differences.len() > SHOWN {
+    if differences.len() > MAX_PRINTED_DIFFERENCES {
         lines.push("more differences are counted in the table".to_string());
     }
-    let mut losses = Losses::default();
+    let mut losses = LossSummary::default();
     report
         .shards
         .iter()
-        .for_each(|shard| losses.extend(&shard.lost));
+        .for_each(|shard| losses.extend(&shard.losses));
     let losses = losses.0.iter();
     lines.extend(losses.map(|(reason, loss)| {
         format!(
@@ -238,13 +248,13 @@ fn details(report: &Report) -> Vec<String> {
         .map(|policy| policy.unchanged_shards)
         .sum();
     if unchanged > 0 {
-        let unchanged = count(unchanged as u64, "shard");
+        let unchanged = format_count(unchanged as u64, "shard");
         lines.push(format!(
             "{unchanged} unchanged in InfluxDB since the last verification, and skipped"
         ));
     }
-    match (&report.begun, report.finished) {
-        (_, Some(at)) => lines.push(format!("finished at {}", time(at))),
+    match (&report.endpoints, report.finished) {
+        (_, Some(finished_ns)) => lines.push(format!("finished at {}", format_time(finished_ns))),
         (Some(_), None) if report.policies.is_empty() => {
             lines.push("the last run did not verify any data".to_string())
         }

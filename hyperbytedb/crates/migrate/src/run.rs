@@ -5,28 +5,28 @@ use std::thread;
 
 use chrono::Utc;
 use clap::Args;
-use client::output::Failed;
-use client::progress::Progress;
+use client::output::CommandError;
+use client::progress::ProgressDisplay;
 use migration_protocol::{CompleteRequest, DatabaseStatus, Status, SyncResponse};
 use parking_lot::Mutex;
 use storage::Version;
-use storage::migration::{Outcome, Scope};
+use storage::migration::{ValueOutcome, VerifyScope};
 
 use super::node_api::NodeApi;
-use super::plan::Plan;
-use super::selection::Selection;
-use super::source::{Shard, Source};
-use super::state::{Endpoints, Report, State, Step};
-use super::worker::{Job, JobResult, JobTarget, Worker};
-use super::{StateFile, Task, ranges, report, schema};
+use super::plan::PlanCommand;
+use super::selection::MigrationSelection;
+use super::source::{MigrationSource, SourceShard};
+use super::state::{Endpoints, MigrationReport, ReportEntry, StateWriter};
+use super::worker::{JobResult, JobTarget, MigrationJob, MigrationWorker};
+use super::{MigrationArgs, StateFileArgs, ranges, report, schema};
 
 /// The options that `run` and `verify` share.
 #[derive(Debug, Clone, Args)]
-struct Pass {
+struct RunOptions {
     #[command(flatten)]
-    task: Task,
+    task: MigrationArgs,
     #[command(flatten)]
-    file: StateFile,
+    file: StateFileArgs,
     /// Number of shards to read in parallel (default: the number of CPUs, or 1 for a running server)
     #[arg(long)]
     workers: Option<usize>,
@@ -36,9 +36,9 @@ struct Pass {
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct Run {
+pub struct RunCommand {
     #[command(flatten)]
-    pass: Pass,
+    pass: RunOptions,
     /// Run even if the source appears to be older than in the last run, appears to be a different server, or the
     /// migration is already finished. The source is treated as InfluxDB's current state
     #[arg(long)]
@@ -46,60 +46,60 @@ pub struct Run {
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct Verify {
+pub struct VerifyCommand {
     #[command(flatten)]
-    pass: Pass,
+    pass: RunOptions,
     /// Exit with status 0 if the only differences are values that clients changed or deleted on this node
     #[arg(long)]
     allow_client_changes: bool,
 }
 
-impl Run {
+impl RunCommand {
     /// # Errors
     /// When a part of the source is missing afterwards.
-    pub fn run(&self) -> Result<(), Failed> {
-        let task = &self.pass.task;
+    pub fn run(&self) -> Result<(), CommandError> {
+        let args = &self.pass.task;
         if self.pass.dry_run {
-            return Plan { task: task.clone() }.show();
+            return PlanCommand { task: args.clone() }.show();
         }
-        let (source, node) = (task.source.open()?, task.target.connection());
+        let (source, node) = (args.source.open()?, args.target.connection());
         let mut api = NodeApi::new(&node)?;
-        let before = api.status(None)?;
-        let selection = task.selection.resolve(source.schema(), &before)?;
+        let initial_status = api.status(None)?;
+        let selection = args.selection.resolve(source.schema(), &initial_status)?;
         check_time_range(&source, &selection)?;
-        let (start, end) = Some(selection.times())
+        let (start, end) = Some(selection.time_range())
             .filter(|_| selection.has_time_range())
             .unzip();
         let endpoints = Endpoints {
-            from: task.source.name(),
-            to: node.name(),
+            from: args.source.name(),
+            to: node.redacted_url(),
             start,
             end,
         };
-        let mut state = State::begin(&self.pass.file.state, endpoints)?;
+        let mut state = StateWriter::begin(&self.pass.file.state, endpoints)?;
 
-        let mut request = schema::sync_request(task, &selection, &source, &before);
+        let mut request = schema::sync_request(args, &selection, &source, &initial_status);
         request.is_forced = self.force;
-        let synced: SyncResponse = api.call("sync", &request)?;
-        let run = synced
+        let response: SyncResponse = api.call("sync", &request)?;
+        let run = response
             .run
             .ok_or("the node did not start the migration run")?;
         let queries = request
             .databases
             .iter()
             .flat_map(|database| database.queries.iter().flatten());
-        state.add(Step::Postponed(queries.cloned().collect()))?;
+        state.add(ReportEntry::Postponed(queries.cloned().collect()))?;
 
-        let (mut notes, mut problems) = source.remarks();
-        notes.extend(synced.notes);
+        let (mut notes, mut problems) = source.notes_and_problems();
+        notes.extend(response.notes);
         let mut jobs = plan_jobs(&source, &selection, &api.status(None)?, &mut problems);
         jobs.iter_mut().for_each(|job| job.scope.source = Some(run));
         notes.extend(skip_dropped_policies(&mut jobs));
         let results = self.pass.process(&source, &jobs, Some(run))?;
-        let is_whole = problems.is_empty();
-        problems.extend(synced.problems);
-        let steps = report::steps(&jobs, &results, notes, problems.clone());
-        steps.into_iter().try_for_each(|step| state.add(step))?;
+        let is_complete = problems.is_empty();
+        problems.extend(response.problems);
+        let entries = report::build_entries(&jobs, &results, notes, problems.clone());
+        entries.into_iter().try_for_each(|entry| state.add(entry))?;
 
         let failed = jobs.iter().zip(&results);
         let failed =
@@ -111,74 +111,77 @@ impl Run {
             .map(|database| database.name)
             .chain(request.removed_databases);
         let databases = names
-            .filter(|name| is_whole && !failed.contains(&name))
+            .filter(|name| is_complete && !failed.contains(&name))
             .collect();
         api.call::<()>("complete", &CompleteRequest { run, databases })?;
-        report::show(&state.report, false);
+        report::print_report(&state.report, false);
         report::verdict(&state.report, true)
     }
 }
 
-impl Verify {
+impl VerifyCommand {
     /// # Errors
     /// When a part of the source is missing or different.
-    pub fn run(&self) -> Result<(), Failed> {
-        let task = &self.pass.task;
+    pub fn run(&self) -> Result<(), CommandError> {
+        let args = &self.pass.task;
         if self.pass.dry_run {
-            return Plan { task: task.clone() }.show();
+            return PlanCommand { task: args.clone() }.show();
         }
-        let source = task.source.open()?;
-        let status = NodeApi::new(&task.target.connection())?.status(source.as_of_ns())?;
-        let selection = task.selection.resolve(source.schema(), &status)?;
+        let source = args.source.open()?;
+        let status = NodeApi::new(&args.target.connection())?.status(source.as_of_ns())?;
+        let selection = args.selection.resolve(source.schema(), &status)?;
         check_time_range(&source, &selection)?;
-        let (mut notes, mut problems) = source.remarks();
+        let (mut notes, mut problems) = source.notes_and_problems();
         let jobs = plan_jobs(&source, &selection, &status, &mut problems);
         if jobs.is_empty() && problems.is_empty() {
             return Err("the source has no database to compare".into());
         }
         let results = self.pass.process(&source, &jobs, None)?;
         let is_missing =
-            |result: &JobResult| result.findings.totals.contains_key(&Outcome::Missing);
+            |result: &JobResult| result.findings.totals.contains_key(&ValueOutcome::Missing);
         if status.closed_ns.is_some() && results.iter().any(is_missing) {
             notes.push(
                 "the migration has ended, so values that clients have deleted may count as missing"
                     .to_string(),
             );
         }
-        let mut report = Report::default();
-        report::steps(&jobs, &results, notes, problems)
+        let mut report = MigrationReport::default();
+        report::build_entries(&jobs, &results, notes, problems)
             .into_iter()
-            .for_each(|step| report.add(step));
-        report::show(&report, false);
+            .for_each(|entry| report.add(entry));
+        report::print_report(&report, false);
         report::verdict(&report, self.allow_client_changes)
     }
 }
 
 /// Removes the jobs of policies that the node has not created, and returns a note for each. That happens when a later
 /// `shadow subscribe` has seen that InfluxDB no longer has them.
-fn skip_dropped_policies(jobs: &mut Vec<Job>) -> BTreeSet<String> {
+fn skip_dropped_policies(jobs: &mut Vec<MigrationJob>) -> BTreeSet<String> {
     let skipped = jobs.extract_if(.., |job| {
-        matches!(job.target, JobTarget::Absent(Outcome::Missing))
+        matches!(job.target, JobTarget::Absent(ValueOutcome::Missing))
     });
-    let note = |job: Job| {
+    let describe = |job: MigrationJob| {
         format!(
             "InfluxDB dropped {}.{} after the source snapshot was taken",
             job.source_database, job.scope.policy
         )
     };
-    skipped.map(note).collect()
+    skipped.map(describe).collect()
 }
 
 /// Nanoseconds since 1970.
-pub fn now() -> i64 {
+pub fn now_ns() -> i64 {
     Utc::now().timestamp_nanos_opt().unwrap_or(i64::MAX)
 }
 
-fn check_time_range(source: &Source, selection: &Selection) -> Result<(), Failed> {
-    let (first, last) = selection.times();
-    let is_selected = |shard: &Shard| {
-        selection.target(&shard.database).is_some()
-            && selection.wants_policy(&shard.policy)
+fn check_time_range(
+    source: &MigrationSource,
+    selection: &MigrationSelection,
+) -> Result<(), CommandError> {
+    let (first, last) = selection.time_range();
+    let is_selected = |shard: &SourceShard| {
+        selection.target_name(&shard.database).is_some()
+            && selection.includes_policy(&shard.policy)
             && (shard.start <= last && shard.end > first)
     };
     if selection.has_time_range() && !source.shards().iter().any(is_selected) {
@@ -189,11 +192,11 @@ fn check_time_range(source: &Source, selection: &Selection) -> Result<(), Failed
 
 /// The ranges of all selected policies, the newest first. Policies that InfluxDB no longer has get an empty one.
 fn plan_jobs(
-    source: &Source,
-    selection: &Selection,
+    source: &MigrationSource,
+    selection: &MigrationSelection,
     status: &Status,
     problems: &mut Vec<String>,
-) -> Vec<Job> {
+) -> Vec<MigrationJob> {
     // By the names in InfluxDB, each with its duration there.
     let mut policies: BTreeMap<(&str, &str), Option<i64>> = BTreeMap::new();
     for database in status.databases.values() {
@@ -213,22 +216,22 @@ fn plan_jobs(
             durations.map(|policy| ((&*database.name, &*policy.name), Some(policy.duration))),
         );
     }
-    let mut shards: BTreeMap<(String, String), Vec<Shard>> = BTreeMap::new();
+    let mut shards: BTreeMap<(String, String), Vec<SourceShard>> = BTreeMap::new();
     for shard in source.shards() {
         shards
             .entry((shard.database.clone(), shard.policy.clone()))
             .or_default()
             .push(shard);
     }
-    let (mut jobs, unknown) = (Vec::new(), DatabaseStatus::default());
+    let (mut jobs, default_status) = (Vec::new(), DatabaseStatus::default());
     for ((source_database, policy), duration_ns) in policies {
         let Some(name) = selection
-            .target(source_database)
-            .filter(|_| selection.wants_policy(policy))
+            .target_name(source_database)
+            .filter(|_| selection.includes_policy(policy))
         else {
             continue;
         };
-        let database = status.databases.get(name).unwrap_or(&unknown);
+        let database = status.databases.get(name).unwrap_or(&default_status);
         let is_dropped =
             database.is_dropped_by_client || database.policies_dropped_by_clients.contains(policy);
         if duration_ns.is_none()
@@ -247,11 +250,11 @@ fn plan_jobs(
             .remove(&(source_database.to_string(), policy.to_string()))
             .unwrap_or_default();
         jobs.extend(
-            ranges::divide(shards, is_complete, selection.times())
+            ranges::split_into_ranges(shards, is_complete, selection.time_range())
                 .into_iter()
-                .map(|range| Job {
+                .map(|range| MigrationJob {
                     source_database: source_database.to_string(),
-                    scope: Scope {
+                    scope: VerifyScope {
                         database: name.to_string(),
                         policy: policy.to_string(),
                         time: range.time,
@@ -261,9 +264,9 @@ fn plan_jobs(
                     is_complete,
                     source_duration_ns: duration_ns.unwrap_or(0),
                     target: match database.policies.get(policy) {
-                        _ if is_dropped => JobTarget::Absent(Outcome::DeletedByClient),
+                        _ if is_dropped => JobTarget::Absent(ValueOutcome::DeletedByClient),
                         Some(policy) => JobTarget::Policy(*policy),
-                        None => JobTarget::Absent(Outcome::Missing),
+                        None => JobTarget::Absent(ValueOutcome::Missing),
                     },
                 }),
         );
@@ -272,24 +275,25 @@ fn plan_jobs(
     jobs
 }
 
-impl Pass {
+impl RunOptions {
     /// Processes jobs in parallel, and returns their results in the same order.
     fn process(
         &self,
-        source: &Source,
-        jobs: &[Job],
+        source: &MigrationSource,
+        jobs: &[MigrationJob],
         run: Option<Version>,
-    ) -> Result<Vec<JobResult>, Failed> {
+    ) -> Result<Vec<JobResult>, CommandError> {
         let workers = self.workers.unwrap_or_else(|| match source {
-            Source::Server(_) => 1,
-            Source::Files(_) => thread::available_parallelism().map_or(1, usize::from),
+            MigrationSource::Server(_) => 1,
+            MigrationSource::Files(_) => thread::available_parallelism().map_or(1, usize::from),
         });
-        let bytes: u64 = jobs.iter().map(Job::bytes).sum();
-        let progress = Mutex::new(Progress::new(Some(bytes).filter(|bytes| *bytes > 0)));
+        let bytes: u64 = jobs.iter().map(MigrationJob::bytes).sum();
+        let progress = Mutex::new(ProgressDisplay::new(Some(bytes).filter(|bytes| *bytes > 0)));
         let (queue, failure) = (Mutex::new(jobs.iter().enumerate()), Mutex::new(None));
         let results = Mutex::new(vec![JobResult::default(); jobs.len()]);
-        let work = || {
-            let mut worker = Worker::new(source, &self.task.target.connection(), &progress, run)?;
+        let run_worker = || {
+            let mut worker =
+                MigrationWorker::new(source, &self.task.target.connection(), &progress, run)?;
             while failure.lock().is_none() {
                 let Some((index, job)) = queue.lock().next() else {
                     break;
@@ -297,12 +301,12 @@ impl Pass {
                 let result = worker.process(job)?;
                 results.lock()[index] = result;
             }
-            Ok::<_, Failed>(())
+            Ok::<_, CommandError>(())
         };
         thread::scope(|scope| {
             for _ in 0..workers.max(1) {
                 scope.spawn(|| {
-                    if let Err(error) = work() {
+                    if let Err(error) = run_worker() {
                         failure.lock().get_or_insert(error);
                     }
                 });

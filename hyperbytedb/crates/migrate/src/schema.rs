@@ -6,31 +6,31 @@ use influxdb_files::{Database, RetentionPolicy, User};
 use migration_protocol::{SourceDatabase, SourceUser, Status, SyncRequest};
 use storage::{PolicyChange, Privilege, Subscription};
 
-use super::selection::Selection;
-use super::source::Source;
-use super::{PROBE_DATABASE, Part, SUBSCRIPTION, Task, later};
+use super::selection::MigrationSelection;
+use super::source::MigrationSource;
+use super::{MigrationArgs, PROBE_DATABASE, SUBSCRIPTION, SchemaPart, continuous_queries};
 
 /// The request that makes the node's schema follow the source.
 pub fn sync_request(
-    task: &Task,
-    selection: &Selection,
-    source: &Source,
+    args: &MigrationArgs,
+    selection: &MigrationSelection,
+    source: &MigrationSource,
     status: &Status,
 ) -> SyncRequest {
     let schema = source.schema();
     let databases = schema.databases.iter().filter_map(|database| {
-        let mut described =
-            describe_database(database, selection.target(&database.name)?, selection);
+        let mut description =
+            describe_database(database, selection.target_name(&database.name)?, selection);
         let queries = database
             .continuous_queries
             .iter()
-            .filter(|_| task.wants(Part::Cqs));
-        described.queries = Some(
+            .filter(|_| args.includes(SchemaPart::Cqs));
+        description.queries = Some(
             queries
-                .map(|query| later::create_query(query, selection))
+                .map(|query| continuous_queries::create_query_statement(query, selection))
                 .collect(),
         );
-        Some(described)
+        Some(description)
     });
     let names: BTreeSet<&str> = schema
         .databases
@@ -42,11 +42,11 @@ pub fn sync_request(
         source_name.is_some_and(|source_name| {
             source_name == PROBE_DATABASE
                 || !names.contains(source_name)
-                    && selection.target(source_name) == Some(name.as_str())
+                    && selection.target_name(source_name) == Some(name.as_str())
         })
     });
     SyncRequest {
-        source_marks: source.marks(),
+        source_marks: source.identity_markers(),
         as_of_ns: source.as_of_ns(),
         is_run: true,
         is_partial: selection.policy.is_some() || selection.has_time_range(),
@@ -55,18 +55,22 @@ pub fn sync_request(
         databases: databases.collect(),
         removed_databases: removed.map(|(name, _)| name.clone()).collect(),
         policy: selection.policy.clone(),
-        includes_subscriptions: task.wants(Part::Subscriptions),
-        users: task
-            .wants(Part::Users)
+        includes_subscriptions: args.includes(SchemaPart::Subscriptions),
+        users: args
+            .includes(SchemaPart::Users)
             .then(|| schema.users.iter().map(describe_user).collect()),
     }
 }
 
-fn describe_database(database: &Database, name: &str, selection: &Selection) -> SourceDatabase {
+fn describe_database(
+    database: &Database,
+    name: &str,
+    selection: &MigrationSelection,
+) -> SourceDatabase {
     let policies = database
         .policies
         .iter()
-        .filter(|policy| selection.wants_policy(&policy.name));
+        .filter(|policy| selection.includes_policy(&policy.name));
     let subscriptions = policies.clone().flat_map(|policy| {
         let subscriptions = policy.subscriptions.iter();
         let subscriptions = subscriptions.filter(|subscription| subscription.name != SUBSCRIPTION);
@@ -82,14 +86,14 @@ fn describe_database(database: &Database, name: &str, selection: &Selection) -> 
         source_name: database.name.clone(),
         default_policy: database.default_policy.clone(),
         policies: policies
-            .map(|policy| (policy.name.clone(), options(policy)))
+            .map(|policy| (policy.name.clone(), policy_options(policy)))
             .collect(),
         subscriptions: subscriptions.collect(),
         queries: None,
     }
 }
 
-fn options(policy: &RetentionPolicy) -> PolicyChange {
+fn policy_options(policy: &RetentionPolicy) -> PolicyChange {
     PolicyChange {
         duration_ns: Some(policy.duration),
         replication: Some(u64::from(policy.replication.max(1))),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 use clap::Args;
-use client::output::Failed;
+use client::output::CommandError;
 use influxdb_files::Schema;
 use influxql::{TIME_MAX, TIME_MIN};
 use migration_protocol::Status;
@@ -12,11 +12,11 @@ use migration_protocol::Status;
 use super::PROBE_DATABASE;
 
 /// The database in which an InfluxDB keeps its own metrics.
-const INTERNAL: &str = "_internal";
+const INTERNAL_DATABASE: &str = "_internal";
 
 #[derive(Debug, Clone, Args)]
-pub struct Selection {
-    /// Database to migrate; may be repeated. `OLD:NEW` renames it (default: all except `_internal`)
+pub struct MigrationSelection {
+    /// Database to migrate; may be repeated. `INITIAL_SERIES:NEW` renames it (default: all except `_internal`)
     #[arg(long = "db", visible_alias = "database", value_name = "NAME[:NEW]")]
     databases: Vec<String>,
     /// Migrate only this retention policy
@@ -38,18 +38,21 @@ pub struct Selection {
     earlier_names: BTreeMap<String, String>,
 }
 
-impl Selection {
+impl MigrationSelection {
     /// The name that a database gets; `None` if it is not selected.
-    pub fn target<'a>(&'a self, database: &'a str) -> Option<&'a str> {
+    pub fn target_name<'a>(&'a self, database: &'a str) -> Option<&'a str> {
         if self.databases.is_empty() {
             let earlier = self.earlier_names.get(database).map(String::as_str);
-            let name = earlier.or((database != INTERNAL).then_some(database));
+            let name = earlier.or((database != INTERNAL_DATABASE).then_some(database));
             return name.filter(|_| database != PROBE_DATABASE);
         }
-        if self.databases.iter().any(|own| own == database) {
+        if self.databases.iter().any(|argument| argument == database) {
             return Some(database);
         }
-        let mut renamed = self.databases.iter().filter_map(|own| own.split_once(':'));
+        let mut renamed = self
+            .databases
+            .iter()
+            .filter_map(|argument| argument.split_once(':'));
         renamed.find_map(|(old, new)| (old == database && !new.is_empty()).then_some(new))
     }
 
@@ -57,7 +60,7 @@ impl Selection {
     ///
     /// # Errors
     /// When it matches nothing.
-    pub fn resolve(&self, schema: &Schema, status: &Status) -> Result<Self, Failed> {
+    pub fn resolve(&self, schema: &Schema, status: &Status) -> Result<Self, CommandError> {
         let earlier = status.databases.iter();
         let earlier = earlier
             .filter_map(|(name, database)| Some((database.source_name.clone()?, name.clone())));
@@ -72,12 +75,12 @@ impl Selection {
             .collect();
         // A database that InfluxDB has dropped can still be named, to drop it here.
         let copied = selection.earlier_names.keys().filter(|_| status.is_open());
-        let known: Vec<&str> = names
+        let valid_names: Vec<&str> = names
             .iter()
             .copied()
             .chain(copied.map(String::as_str))
             .collect();
-        if let Some(unknown) = self.unknown(&known).first() {
+        if let Some(unknown) = self.unknown_databases(&valid_names).first() {
             return Err(format!(
                 "InfluxDB has no database {unknown}; it has: {}",
                 names.join(", ")
@@ -86,7 +89,7 @@ impl Selection {
         }
         let mut targets: Vec<&str> = names
             .iter()
-            .filter_map(|name| selection.target(name))
+            .filter_map(|name| selection.target_name(name))
             .collect();
         targets.sort_unstable();
         if let Some(pair) = targets.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -99,7 +102,7 @@ impl Selection {
         let selected = schema
             .databases
             .iter()
-            .filter(|database| selection.target(&database.name).is_some());
+            .filter(|database| selection.target_name(&database.name).is_some());
         let mut policies = selected.flat_map(|database| &database.policies);
         if let Some(policy) = self
             .policy
@@ -111,7 +114,7 @@ impl Selection {
             )
             .into());
         }
-        if self.times().0 > self.times().1 {
+        if self.time_range().0 > self.time_range().1 {
             return Err("--start is after --end".into());
         }
         Ok(selection)
@@ -123,29 +126,31 @@ impl Selection {
     }
 
     /// Names that were given and that no database has.
-    fn unknown<'a>(&'a self, databases: &[&str]) -> Vec<&'a str> {
-        let is_known = |given: &&str| {
-            let old = given.split_once(':').map_or(*given, |(old, _)| old);
-            databases.contains(given) || databases.contains(&old)
+    fn unknown_databases<'a>(&'a self, databases: &[&str]) -> Vec<&'a str> {
+        let exists = |argument: &&str| {
+            let old = argument.split_once(':').map_or(*argument, |(old, _)| old);
+            databases.contains(argument) || databases.contains(&old)
         };
-        let given = self.databases.iter().map(String::as_str);
-        given.filter(|given| !is_known(given)).collect()
+        let arguments = self.databases.iter().map(String::as_str);
+        arguments.filter(|argument| !exists(argument)).collect()
     }
 
-    pub fn wants_policy(&self, policy: &str) -> bool {
-        self.policy.as_deref().is_none_or(|own| own == policy)
+    pub fn includes_policy(&self, policy: &str) -> bool {
+        self.policy
+            .as_deref()
+            .is_none_or(|selected| selected == policy)
     }
 
     /// The first and the last time, in nanoseconds since 1970.
-    pub fn times(&self) -> (i64, i64) {
-        let nanoseconds = |time: Option<DateTime<Utc>>, otherwise: i64| {
-            time.map_or(otherwise, |time| {
-                let beyond = if time.timestamp() < 0 {
+    pub fn time_range(&self) -> (i64, i64) {
+        let nanoseconds = |time: Option<DateTime<Utc>>, default: i64| {
+            time.map_or(default, |time| {
+                let clamped = if time.timestamp() < 0 {
                     TIME_MIN
                 } else {
                     TIME_MAX
                 };
-                time.timestamp_nanos_opt().unwrap_or(beyond)
+                time.timestamp_nanos_opt().unwrap_or(clamped)
             })
         };
         (
@@ -156,9 +161,9 @@ impl Selection {
 }
 
 #[cfg(test)]
-impl Selection {
+impl MigrationSelection {
     /// The databases that the options name.
-    pub fn of(databases: &[&str]) -> Self {
+    pub fn from_databases(databases: &[&str]) -> Self {
         Self {
             databases: databases.iter().map(ToString::to_string).collect(),
             policy: None,
@@ -174,14 +179,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn databases_can_get_another_name_even_if_theirs_has_a_colon() {
-        assert_eq!(Selection::of(&[]).target("a"), Some("a"));
-        assert_eq!(Selection::of(&[]).target("_internal"), None);
-        let some = Selection::of(&["_internal", "a:b", "c:d"]);
-        assert_eq!(some.target("_internal"), Some("_internal"));
-        assert_eq!(some.target("a"), Some("b"));
-        assert_eq!(some.target("c:d"), Some("c:d"));
-        assert_eq!(some.target("b"), None);
-        assert_eq!(some.unknown(&["a", "c:d"]), ["_internal"]);
+    fn database_rename_allows_colon_in_name() {
+        assert_eq!(
+            MigrationSelection::from_databases(&[]).target_name("a"),
+            Some("a")
+        );
+        assert_eq!(
+            MigrationSelection::from_databases(&[]).target_name("_internal"),
+            None
+        );
+        let selection = MigrationSelection::from_databases(&["_internal", "a:b", "c:d"]);
+        assert_eq!(selection.target_name("_internal"), Some("_internal"));
+        assert_eq!(selection.target_name("a"), Some("b"));
+        assert_eq!(selection.target_name("c:d"), Some("c:d"));
+        assert_eq!(selection.target_name("b"), None);
+        assert_eq!(selection.unknown_databases(&["a", "c:d"]), ["_internal"]);
     }
 }

@@ -4,40 +4,40 @@ use std::panic::resume_unwind;
 use std::thread;
 
 use bytes::Bytes;
-use client::connection::{ConnectionError, Session, encode_parameter};
-use client::output::{Failed, warn};
-use client::retry::deliver;
+use client::connection::{ConnectionError, HttpSession, encode_parameter};
+use client::output::{CommandError, warn};
+use client::retry::write_with_retry;
 use crossbeam_channel::bounded;
 use points::Table;
-use points::columnar::Encoder;
+use points::columnar::ColumnarEncoder;
 use storage::Version;
-use storage::migration::Scope;
+use storage::migration::VerifyScope;
 
-use super::losses::{EXPIRED, Loss, Losses};
+use super::losses::{DataLoss, EXPIRED, LossSummary};
 
 /// The size of a request, and of what the node holds in memory for it.
 const BODY_BYTES: usize = 4 << 20;
 
 /// Takes the rows of one series.
-pub type TableSink<'a> = &'a mut dyn FnMut(&Table) -> Result<(), Failed>;
+pub type TableSink<'a> = &'a mut dyn FnMut(&Table) -> Result<(), CommandError>;
 
 /// Passes the tables of `produce` to `post` in bodies of columnar MessagePack.
 ///
 /// # Errors
 /// Those of `produce` and `post`.
-pub fn pipe<T>(
-    produce: impl FnOnce(TableSink<'_>) -> Result<T, Failed>,
-    post: impl FnMut(Bytes) -> Result<(), Failed> + Send,
-) -> Result<T, Failed> {
+pub fn encode_and_send<T>(
+    produce: impl FnOnce(TableSink<'_>) -> Result<T, CommandError>,
+    post: impl FnMut(Bytes) -> Result<(), CommandError> + Send,
+) -> Result<T, CommandError> {
     let (bodies, queue) = bounded::<Bytes>(1);
     thread::scope(|scope| {
-        let posting = scope.spawn(|| queue.into_iter().try_for_each(post));
-        let mut encoder = Encoder::default();
-        let submit = |encoder: &mut Encoder| {
-            let sent = bodies.send(std::mem::take(encoder).finish().into());
-            sent.map_err(|_| Failed::from("the node stopped accepting points"))
+        let sender_thread = scope.spawn(|| queue.into_iter().try_for_each(post));
+        let mut encoder = ColumnarEncoder::default();
+        let submit = |encoder: &mut ColumnarEncoder| {
+            let result = bodies.send(std::mem::take(encoder).finish().into());
+            result.map_err(|_| CommandError::from("the node stopped accepting points"))
         };
-        let mut produced = produce(&mut |table| {
+        let mut result = produce(&mut |table| {
             encoder.push(
                 &table.measurement,
                 &table.series[0],
@@ -49,15 +49,15 @@ pub fn pipe<T>(
             }
             Ok(())
         });
-        if produced.is_ok() && !encoder.is_empty() {
-            produced = submit(&mut encoder).and(produced);
+        if result.is_ok() && !encoder.is_empty() {
+            result = submit(&mut encoder).and(result);
         }
         drop(bodies);
         // If both failed, the producer's error is only a consequence of the sender's.
-        posting
+        sender_thread
             .join()
             .unwrap_or_else(|panic| resume_unwind(panic))?;
-        produced
+        result
     })
 }
 
@@ -65,7 +65,9 @@ pub fn pipe<T>(
 ///
 /// # Errors
 /// Those of `produce`.
-pub fn discard<T>(produce: impl FnOnce(TableSink<'_>) -> Result<T, Failed>) -> Result<T, Failed> {
+pub fn discard<T>(
+    produce: impl FnOnce(TableSink<'_>) -> Result<T, CommandError>,
+) -> Result<T, CommandError> {
     produce(&mut |_| Ok(()))
 }
 
@@ -74,39 +76,41 @@ pub fn discard<T>(produce: impl FnOnce(TableSink<'_>) -> Result<T, Failed>) -> R
 ///
 /// # Errors
 /// When the node rejects the whole request, or does not respond for a long time.
-pub fn write(
-    session: &mut Session,
-    (scope, run): (&Scope, Version),
+pub fn write_body(
+    session: &mut HttpSession,
+    (scope, run): (&VerifyScope, Version),
     body: &Bytes,
-    lost: &mut Losses,
-) -> Result<(), Failed> {
+    losses: &mut LossSummary,
+) -> Result<(), CommandError> {
     let path = format!(
         "/write?db={}&rp={}&consistency=quorum&migration_run={}",
         encode_parameter(&scope.database),
         encode_parameter(&scope.policy),
         run.0
     );
-    let report = |reason: &str| {
+    let on_backoff = |reason: &str| {
         warn(&format!(
             "the node is unavailable, retrying: {}",
             reason.trim()
         ))
     };
-    let response = deliver(session, &path, "application/x-msgpack", body, &report)?;
-    match (response.status, response.refused) {
+    let response = write_with_retry(session, &path, "application/x-msgpack", body, &on_backoff)?;
+    match (response.status, response.rejected_lines) {
         (204, _) => {}
-        (400, Some(count)) => lost.add(Loss {
+        (400, Some(count)) => losses.add(DataLoss {
             count,
             // Points can expire between reading and writing.
-            reason: if response.told.contains("beyond retention policy") {
+            reason: if response.message.contains("beyond retention policy") {
                 EXPIRED.to_string()
             } else {
-                response.told
+                response.message
             },
             location: format!("{}.{}", scope.database, scope.policy),
         }),
         (status, _) => {
-            return Err(ConnectionError::Refused(format!("{status}: {}", response.told)).into());
+            return Err(
+                ConnectionError::Rejected(format!("{status}: {}", response.message)).into(),
+            );
         }
     }
     Ok(())

@@ -4,9 +4,9 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use chrono::DateTime;
-use client::connection::{Connection, ConnectionError, Session, encode_parameter};
-use client::output::Failed;
-use client::rows::{Row, rows_of};
+use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
+use client::output::CommandError;
+use client::rows::{ResultRow, series_rows};
 use influxdb_files::{
     ContinuousQuery, Database, Privilege, RetentionPolicy, Schema, Subscription, User,
 };
@@ -15,21 +15,21 @@ use points::Table;
 use serde_json::Value;
 
 use super::chunks::read_chunks;
-use super::losses::Loss;
-use super::source::Shard;
+use super::losses::DataLoss;
+use super::source::SourceShard;
 
 /// The server may read a whole shard before it answers.
-const LIMIT: Duration = Duration::from_secs(3600);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The number of rows in each chunk of a response.
 const CHUNK_ROWS: usize = 10_000;
 
-pub struct Server {
+pub struct InfluxServer {
     connection: Connection,
     pub schema: Schema,
-    pub shards: Vec<Shard>,
+    pub shards: Vec<SourceShard>,
 }
 
-impl Server {
+impl InfluxServer {
     /// Reads the schema.
     ///
     /// # Errors
@@ -37,37 +37,38 @@ impl Server {
     pub fn open(connection: &Connection) -> Result<Self, ConnectionError> {
         let mut session = connection.session()?;
         let schema = read_schema(&mut session)?;
-        let shards = rows(&mut session, "SHOW SHARDS")?;
+        let shards = query_chunked(&mut session, "SHOW SHARDS")?;
         Ok(Self {
             connection: connection.clone(),
             schema,
-            shards: shards.iter().enumerate().map(shard_of).collect(),
+            shards: shards.iter().enumerate().map(parse_shard).collect(),
         })
     }
 
     /// The URL, without credentials.
-    pub fn name(&self) -> String {
-        self.connection.name()
+    pub fn redacted_url(&self) -> String {
+        self.connection.redacted_url()
     }
 
     /// Reads the points of a shard, measurement by measurement.
     ///
     /// # Errors
-    /// When the server stops responding, or rejects a query; and the errors of `take`.
-    pub fn read(
+    /// When the server stops responding, or rejects a query; and the errors of `on_table`.
+    pub fn read_shard(
         &self,
         index: usize,
-        take: &mut dyn FnMut(Result<Table, Loss>) -> Result<(), Failed>,
-    ) -> Result<(), Failed> {
+        on_table: &mut dyn FnMut(Result<Table, DataLoss>) -> Result<(), CommandError>,
+    ) -> Result<(), CommandError> {
         let shard = &self.shards[index];
         let mut session = self.connection.session()?;
         // Only MessagePack tells whole floats from integers.
-        let columns = self.connection.clone();
-        let mut points = columns
+        let connection = self.connection.clone();
+        let mut msgpack_session = connection
             .with_header("accept", "application/x-msgpack")
             .session()?;
         let database = quote_ident(&shard.database);
-        let measurements = rows(&mut session, &format!("SHOW MEASUREMENTS ON {database}"))?;
+        let measurements =
+            query_chunked(&mut session, &format!("SHOW MEASUREMENTS ON {database}"))?;
         for measurement in &measurements {
             let name = format!(
                 "{database}.{}.{}",
@@ -84,50 +85,61 @@ impl Server {
                 "epoch=ns&chunked=true&chunk_size={CHUNK_ROWS}&q={}",
                 encode_parameter(&statement)
             );
-            let kind = "application/x-www-form-urlencoded";
-            let reply = points.send(hyper::Method::POST, "/query", kind, form.into(), LIMIT)?;
-            let body = points.accepted(reply)?;
-            read_chunks(&mut points, body, &unsigned, &mut |table| take(Ok(table)))
-                .map_err(|error| format!("{name}: {error}"))?;
+            let content_type = "application/x-www-form-urlencoded";
+            let response = msgpack_session.send(
+                hyper::Method::POST,
+                "/query",
+                content_type,
+                form.into(),
+                QUERY_TIMEOUT,
+            )?;
+            let body = msgpack_session.check_status(response)?;
+            read_chunks(&mut msgpack_session, body, &unsigned, &mut |table| {
+                on_table(Ok(table))
+            })
+            .map_err(|error| format!("{name}: {error}"))?;
         }
         Ok(())
     }
 }
 
 /// The rows of a statement. InfluxDB cuts a response off at `max-row-limit`, unless it is chunked.
-fn rows(session: &mut Session, statement: &str) -> Result<Vec<Row>, ConnectionError> {
+fn query_chunked(
+    session: &mut HttpSession,
+    statement: &str,
+) -> Result<Vec<ResultRow>, ConnectionError> {
     let response = session.query(
         format!("chunked=true&q={}", encode_parameter(statement)),
-        LIMIT,
+        QUERY_TIMEOUT,
     )?;
-    let fail = |error: &dyn std::fmt::Display| {
-        ConnectionError::Refused(format!("InfluxDB: {statement}: {error}"))
+    let to_error = |error: &dyn std::fmt::Display| {
+        ConnectionError::Rejected(format!("InfluxDB: {statement}: {error}"))
     };
     let (mut rows, mut is_complete) = (Vec::new(), false);
     for chunk in serde_json::Deserializer::from_slice(&response).into_iter::<Value>() {
-        let chunk = chunk.map_err(|error| fail(&error))?;
+        let chunk = chunk.map_err(|error| to_error(&error))?;
         let result = &chunk["results"][0];
         if let Some(error) = chunk["error"].as_str().or(result["error"].as_str()) {
-            return Err(fail(&error));
+            return Err(to_error(&error));
         }
         rows.extend(
             result["series"]
                 .as_array()
                 .into_iter()
                 .flatten()
-                .flat_map(rows_of),
+                .flat_map(series_rows),
         );
         is_complete = result["partial"] != true;
     }
     if !is_complete {
-        return Err(fail(&"the response is incomplete"));
+        return Err(to_error(&"the response is incomplete"));
     }
     Ok(rows)
 }
 
-fn read_user(session: &mut Session, user: &Row) -> Result<User, ConnectionError> {
+fn read_user(session: &mut HttpSession, user: &ResultRow) -> Result<User, ConnectionError> {
     let name = user.text("user");
-    let grants = rows(session, &format!("SHOW GRANTS FOR {}", quote_ident(name)))?;
+    let grants = query_chunked(session, &format!("SHOW GRANTS FOR {}", quote_ident(name)))?;
     let privileges = grants.iter().map(|grant| {
         let privilege = match grant.text("privilege") {
             "READ" => Privilege::Read,
@@ -147,30 +159,32 @@ fn read_user(session: &mut Session, user: &Row) -> Result<User, ConnectionError>
 
 /// MessagePack does not tell small unsigned integers from others.
 fn unsigned_fields(
-    session: &mut Session,
-    shard: &Shard,
+    session: &mut HttpSession,
+    shard: &SourceShard,
     measurement: &str,
 ) -> Result<HashSet<String>, ConnectionError> {
-    let show = format!(
+    let statement = format!(
         "SHOW FIELD KEYS ON {} FROM {}.{}",
         quote_ident(&shard.database),
         quote_ident(&shard.policy),
         quote_ident(measurement)
     );
-    let fields = rows(session, &show)?;
-    let of_type = |name: &str| -> HashSet<String> {
-        let own = fields.iter().filter(|row| row.text("fieldType") == name);
-        own.map(|row| row.text("fieldKey").to_string()).collect()
+    let fields = query_chunked(session, &statement)?;
+    let fields_with_type = |name: &str| -> HashSet<String> {
+        let matching = fields.iter().filter(|row| row.text("fieldType") == name);
+        matching
+            .map(|row| row.text("fieldKey").to_string())
+            .collect()
     };
-    Ok(&of_type("unsigned") - &of_type("integer"))
+    Ok(&fields_with_type("unsigned") - &fields_with_type("integer"))
 }
 
-fn shard_of((index, row): (usize, &Row)) -> Shard {
+fn parse_shard((index, row): (usize, &ResultRow)) -> SourceShard {
     let time = |column| {
         let time = DateTime::parse_from_rfc3339(row.text(column)).ok();
         time.and_then(|time| time.timestamp_nanos_opt())
     };
-    Shard {
+    SourceShard {
         index,
         database: row.text("database").to_string(),
         policy: row.text("retention_policy").to_string(),
@@ -181,26 +195,27 @@ fn shard_of((index, row): (usize, &Row)) -> Shard {
     }
 }
 
-fn read_schema(session: &mut Session) -> Result<Schema, ConnectionError> {
-    let queries = rows(session, "SHOW CONTINUOUS QUERIES")?;
-    let subscriptions = rows(session, "SHOW SUBSCRIPTIONS")?;
+fn read_schema(session: &mut HttpSession) -> Result<Schema, ConnectionError> {
+    let queries = query_chunked(session, "SHOW CONTINUOUS QUERIES")?;
+    let subscriptions = query_chunked(session, "SHOW SUBSCRIPTIONS")?;
     let mut databases = Vec::new();
-    for row in rows(session, "SHOW DATABASES")? {
+    for row in query_chunked(session, "SHOW DATABASES")? {
         let name = row.text("name");
-        let show = format!("SHOW RETENTION POLICIES ON {}", quote_ident(name));
-        let policies = rows(session, &show)?;
-        let own = |row: &&Row| row.series == name;
+        let statement = format!("SHOW RETENTION POLICIES ON {}", quote_ident(name));
+        let policies = query_chunked(session, &statement)?;
+        let is_in_database = |row: &&ResultRow| row.series == name;
         let default = policies.iter().find(|policy| policy.is_true("default"));
         databases.push(Database {
             name: name.to_string(),
-            default_policy: default.map_or_else(String::new, |own| own.text("name").to_string()),
+            default_policy: default
+                .map_or_else(String::new, |policy| policy.text("name").to_string()),
             policies: policies
                 .iter()
-                .map(|policy| policy_of(policy, subscriptions.iter().filter(own)))
+                .map(|policy| parse_policy(policy, subscriptions.iter().filter(is_in_database)))
                 .collect(),
             continuous_queries: queries
                 .iter()
-                .filter(own)
+                .filter(is_in_database)
                 .map(|query| ContinuousQuery {
                     name: query.text("name").to_string(),
                     query: query.text("query").to_string(),
@@ -208,7 +223,7 @@ fn read_schema(session: &mut Session) -> Result<Schema, ConnectionError> {
                 .collect(),
         });
     }
-    let users = rows(session, "SHOW USERS")?;
+    let users = query_chunked(session, "SHOW USERS")?;
     let users = users.iter().map(|user| read_user(session, user));
     Ok(Schema {
         databases,
@@ -217,11 +232,14 @@ fn read_schema(session: &mut Session) -> Result<Schema, ConnectionError> {
     })
 }
 
-fn policy_of<'a>(policy: &Row, subscriptions: impl Iterator<Item = &'a Row>) -> RetentionPolicy {
+fn parse_policy<'a>(
+    policy: &ResultRow,
+    subscriptions: impl Iterator<Item = &'a ResultRow>,
+) -> RetentionPolicy {
     let duration = |column| parse_duration(policy.text(column)).unwrap_or_default();
     let limit = |column| Some(duration(column)).filter(|limit| *limit > 0);
     let name = policy.text("name");
-    let own = subscriptions.filter(|own| own.text("retention_policy") == name);
+    let policy_subscriptions = subscriptions.filter(|row| row.text("retention_policy") == name);
     RetentionPolicy {
         name: name.to_string(),
         duration: duration("duration"),
@@ -229,11 +247,11 @@ fn policy_of<'a>(policy: &Row, subscriptions: impl Iterator<Item = &'a Row>) -> 
         replication: policy.number("replicaN") as u32,
         future_write_limit: limit("futureWriteLimit"),
         past_write_limit: limit("pastWriteLimit"),
-        subscriptions: own
-            .map(|own| Subscription {
-                name: own.text("name").to_string(),
-                mode: own.text("mode").to_string(),
-                destinations: own.texts("destinations"),
+        subscriptions: policy_subscriptions
+            .map(|row| Subscription {
+                name: row.text("name").to_string(),
+                mode: row.text("mode").to_string(),
+                destinations: row.texts("destinations"),
             })
             .collect(),
     }

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use client::connection::{ConnectionError, Session};
-use client::output::{Failed, Partly, count, print, warn};
-use client::retry::deliver;
-use client::rows::{Row, rows};
+use client::connection::{ConnectionError, HttpSession};
+use client::output::{CommandError, PartialFailure, format_count, print, warn};
+use client::retry::write_with_retry;
+use client::rows::{ResultRow, query_rows};
 use client::server_url::parse_database_url;
 use influxdb_files::{Database, RetentionPolicy, Schema};
 use influxql::ast::{CreateSubscription, Statement};
@@ -16,9 +16,9 @@ use observability::secrets::redact_urls_in;
 use url::Url;
 
 use super::node_api::NodeApi;
-use super::selection::Selection;
-use super::source::Source;
-use super::{PROBE_DATABASE, SUBSCRIPTION, Task, schema};
+use super::selection::MigrationSelection;
+use super::source::MigrationSource;
+use super::{MigrationArgs, PROBE_DATABASE, SUBSCRIPTION, schema};
 
 /// How long the test point may take.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -26,28 +26,28 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Forward new writes from a running InfluxDB to this node, using subscriptions
 #[derive(Debug, Clone, Args)]
-pub struct Shadow {
+pub struct ShadowCommand {
     #[command(subcommand)]
-    command: Command,
+    command: ShadowSubcommand,
 }
 
 #[derive(Debug, Clone, Subcommand)]
-enum Command {
+enum ShadowSubcommand {
     /// Create InfluxDB's databases on this node, subscribe to their writes, and verify with a test point.
     ///
     /// InfluxDB logs in as a new user that is only allowed to forward writes. Under load, InfluxDB may drop forwarded
     /// writes; the next `hyperbytedb migrate run` copies the missing points.
-    Subscribe(Subscribe),
+    Subscribe(SubscribeCommand),
     /// Remove the subscriptions from InfluxDB
-    Unsubscribe(Task),
+    Unsubscribe(MigrationArgs),
     /// Show forwarded points and dropped writes since InfluxDB started. Exits with 3 if no point has arrived
-    Status(Task),
+    Status(MigrationArgs),
 }
 
 #[derive(Debug, Clone, Args)]
-struct Subscribe {
+struct SubscribeCommand {
     #[command(flatten)]
-    task: Task,
+    task: MigrationArgs,
     /// URL at which InfluxDB reaches the node (default: --to)
     #[arg(long, value_parser = parse_database_url)]
     destination: Option<Url>,
@@ -56,34 +56,34 @@ struct Subscribe {
     force: bool,
 }
 
-impl Shadow {
+impl ShadowCommand {
     /// Runs the command.
     ///
     /// # Errors
     /// When one of the servers does not respond, or rejects a request.
-    pub fn run(&self) -> Result<(), Failed> {
+    pub fn run(&self) -> Result<(), CommandError> {
         let outcome = match &self.command {
-            Command::Subscribe(subscribe) => subscribe.run(),
-            Command::Unsubscribe(task) => unsubscribe(task),
-            Command::Status(task) => show_status(task),
+            ShadowSubcommand::Subscribe(subscribe) => subscribe.run(),
+            ShadowSubcommand::Unsubscribe(task) => unsubscribe(task),
+            ShadowSubcommand::Status(task) => show_status(task),
         };
         // Errors quote statements, and those contain the password of the subscriptions.
         outcome.map_err(|error| match error.downcast_ref() {
-            Some(ConnectionError::Refused(message)) => redact_urls_in(message).into(),
+            Some(ConnectionError::Rejected(message)) => redact_urls_in(message).into(),
             _ => error,
         })
     }
 }
 
-fn connect(task: &Task) -> Result<(Source, Session), Failed> {
-    let Some(connection) = task.source.connection() else {
+fn connect(args: &MigrationArgs) -> Result<(MigrationSource, HttpSession), CommandError> {
+    let Some(connection) = args.source.connection() else {
         return Err("--from must be the URL of a running InfluxDB".into());
     };
-    Ok((task.source.open()?, connection?.session()?))
+    Ok((args.source.open()?, connection?.session()?))
 }
 
-impl Subscribe {
-    fn run(&self) -> Result<(), Failed> {
+impl SubscribeCommand {
+    fn run(&self) -> Result<(), CommandError> {
         let (source, mut influxdb) = connect(&self.task)?;
         let node = self.task.target.connection();
         let mut api = NodeApi::new(&node)?;
@@ -102,8 +102,8 @@ impl Subscribe {
             .into());
         }
         (request.is_run, request.is_forced, request.users) = (false, self.force, None);
-        let synced: SyncResponse = api.call("sync", &request)?;
-        synced
+        let response: SyncResponse = api.call("sync", &request)?;
+        response
             .notes
             .iter()
             .for_each(|note| warn(&format!("note: {note}")));
@@ -120,12 +120,12 @@ impl Subscribe {
         let url = self
             .destination
             .clone()
-            .map_or_else(|| node.name().parse(), Ok)?;
-        let destination = destination(&url, &password)?;
-        probe(&mut influxdb, &mut api, &request, &destination)?;
+            .map_or_else(|| node.redacted_url().parse(), Ok)?;
+        let destination = subscription_url(&url, &password)?;
+        probe_subscription(&mut influxdb, &mut api, &request, &destination)?;
 
         let mut created = 0;
-        for (database, policy) in policies(source.schema(), &selection) {
+        for (database, policy) in selected_policies(source.schema(), &selection) {
             match policy
                 .subscriptions
                 .iter()
@@ -140,14 +140,14 @@ impl Subscribe {
         }
         print(&format!(
             "a test point has arrived; {} created. `hyperbytedb migrate run` copies the earlier data\n",
-            count(created, "subscription")
+            format_count(created, "subscription")
         ));
         Ok(())
     }
 }
 
 /// The URL of a subscription. InfluxDB requires the port even if it is the default one, which `Url` leaves out.
-fn destination(url: &Url, password: &str) -> Result<String, Failed> {
+fn subscription_url(url: &Url, password: &str) -> Result<String, CommandError> {
     let (Some(host), Some(port), "http" | "https") =
         (url.host_str(), url.port_or_known_default(), url.scheme())
     else {
@@ -175,12 +175,12 @@ fn existing_password(schema: &Schema) -> Option<String> {
 }
 
 /// Sends a point through a subscription of a scratch database, which is dropped on both servers afterwards.
-fn probe(
-    influxdb: &mut Session,
+fn probe_subscription(
+    influxdb: &mut HttpSession,
     api: &mut NodeApi,
     base: &SyncRequest,
     destination: &str,
-) -> Result<(), Failed> {
+) -> Result<(), CommandError> {
     let mut request = SyncRequest {
         source_marks: base.source_marks.clone(),
         is_forced: true,
@@ -194,28 +194,28 @@ fn probe(
         ..SyncRequest::default()
     };
     api.call::<SyncResponse>("sync", &request)?;
-    let drop = format!("DROP DATABASE {PROBE_DATABASE}");
-    rows(
+    let drop_statement = format!("DROP DATABASE {PROBE_DATABASE}");
+    query_rows(
         influxdb,
-        &format!("{drop}; CREATE DATABASE {PROBE_DATABASE} WITH NAME probe"),
+        &format!("{drop_statement}; CREATE DATABASE {PROBE_DATABASE} WITH NAME probe"),
     )?;
     let outcome = send_test_point(influxdb, &mut api.session, destination);
-    rows(influxdb, &drop)?;
+    query_rows(influxdb, &drop_statement)?;
     (request.databases, request.removed_databases) = (Vec::new(), vec![PROBE_DATABASE.to_string()]);
     api.call::<SyncResponse>("sync", &request)?;
     outcome
 }
 
 fn send_test_point(
-    influxdb: &mut Session,
-    node: &mut Session,
+    influxdb: &mut HttpSession,
+    node: &mut HttpSession,
     destination: &str,
-) -> Result<(), Failed> {
+) -> Result<(), CommandError> {
     create_subscription(influxdb, PROBE_DATABASE, "probe", destination)?;
     let (started, path) = (Instant::now(), format!("/write?db={PROBE_DATABASE}"));
     // InfluxDB starts a subscription in the background, and does not copy the points before that.
     while started.elapsed() < PROBE_TIMEOUT {
-        let response = deliver(
+        let response = write_with_retry(
             influxdb,
             &path,
             "text/plain",
@@ -223,10 +223,10 @@ fn send_test_point(
             &|_| {},
         )?;
         if response.status != 204 {
-            return Err(format!("InfluxDB rejected the test point: {}", response.told).into());
+            return Err(format!("InfluxDB rejected the test point: {}", response.message).into());
         }
         std::thread::sleep(PROBE_INTERVAL);
-        if !rows(
+        if !query_rows(
             node,
             &format!("SELECT value FROM {PROBE_DATABASE}.probe.probe"),
         )?
@@ -244,11 +244,11 @@ fn send_test_point(
 }
 
 fn create_subscription(
-    influxdb: &mut Session,
+    influxdb: &mut HttpSession,
     database: &str,
     policy: &str,
     destination: &str,
-) -> Result<(), Failed> {
+) -> Result<(), CommandError> {
     let create = CreateSubscription {
         name: SUBSCRIPTION.to_string(),
         database: database.to_string(),
@@ -256,35 +256,39 @@ fn create_subscription(
         mode: "ALL".to_string(),
         destinations: vec![destination.to_string()],
     };
-    rows(influxdb, &Statement::CreateSubscription(create).to_string())?;
+    query_rows(influxdb, &Statement::CreateSubscription(create).to_string())?;
     Ok(())
 }
 
-fn drop_subscription(influxdb: &mut Session, database: &str, policy: &str) -> Result<(), Failed> {
-    let drop = Statement::DropSubscription {
+fn drop_subscription(
+    influxdb: &mut HttpSession,
+    database: &str,
+    policy: &str,
+) -> Result<(), CommandError> {
+    let drop_statement = Statement::DropSubscription {
         name: SUBSCRIPTION.to_string(),
         database: database.to_string(),
         retention_policy: policy.to_string(),
     };
-    rows(influxdb, &drop.to_string())?;
+    query_rows(influxdb, &drop_statement.to_string())?;
     Ok(())
 }
 
-fn policies<'a>(
+fn selected_policies<'a>(
     schema: &'a Schema,
-    selection: &'a Selection,
+    selection: &'a MigrationSelection,
 ) -> impl Iterator<Item = (&'a Database, &'a RetentionPolicy)> {
     let databases = schema
         .databases
         .iter()
-        .filter(|database| selection.target(&database.name).is_some());
+        .filter(|database| selection.target_name(&database.name).is_some());
     let policies = databases.flat_map(|database| {
         database
             .policies
             .iter()
             .map(move |policy| (database, policy))
     });
-    policies.filter(|(_, policy)| selection.wants_policy(&policy.name))
+    policies.filter(|(_, policy)| selection.includes_policy(&policy.name))
 }
 
 fn is_subscribed(policy: &RetentionPolicy) -> bool {
@@ -294,48 +298,51 @@ fn is_subscribed(policy: &RetentionPolicy) -> bool {
         .any(|subscription| subscription.name == SUBSCRIPTION)
 }
 
-fn unsubscribe(task: &Task) -> Result<(), Failed> {
-    let (source, mut influxdb) = connect(task)?;
-    let selection = task
+fn unsubscribe(args: &MigrationArgs) -> Result<(), CommandError> {
+    let (source, mut influxdb) = connect(args)?;
+    let selection = args
         .selection
         .resolve(source.schema(), &Status::default())?;
     let mut dropped = 0;
     for (database, policy) in
-        policies(source.schema(), &selection).filter(|(_, policy)| is_subscribed(policy))
+        selected_policies(source.schema(), &selection).filter(|(_, policy)| is_subscribed(policy))
     {
         drop_subscription(&mut influxdb, &database.name, &policy.name)?;
         dropped += 1;
     }
-    print(&format!("{} removed\n", count(dropped, "subscription")));
+    print(&format!(
+        "{} removed\n",
+        format_count(dropped, "subscription")
+    ));
     Ok(())
 }
 
-fn show_status(task: &Task) -> Result<(), Failed> {
-    let (source, mut influxdb) = connect(task)?;
-    let selection = task
+fn show_status(args: &MigrationArgs) -> Result<(), CommandError> {
+    let (source, mut influxdb) = connect(args)?;
+    let selection = args
         .selection
         .resolve(source.schema(), &Status::default())?;
     let statistics = influxdb.query("q=SHOW+STATS".to_string(), PROBE_TIMEOUT)?;
     let (copied, dropped) = count_copies(&serde_json::from_slice(&statistics)?);
     print(&format!(
         "{} copied, {} dropped\n",
-        count(copied, "point"),
-        count(dropped, "write")
+        format_count(copied, "point"),
+        format_count(dropped, "write")
     ));
     let missing =
-        policies(source.schema(), &selection).filter(|(_, policy)| !is_subscribed(policy));
+        selected_policies(source.schema(), &selection).filter(|(_, policy)| !is_subscribed(policy));
     let missing: Vec<String> = missing
         .map(|(database, policy)| format!("{}.{}", database.name, policy.name))
         .collect();
     if !missing.is_empty() {
-        return Err(Partly(format!(
+        return Err(PartialFailure(format!(
             "not subscribed: {}; run `hyperbytedb shadow subscribe`",
             missing.join(", ")
         ))
         .into());
     }
     if copied == 0 {
-        return Err(Partly(
+        return Err(PartialFailure(
             "no point has arrived: either InfluxDB receives no writes, or forwarding fails (see its log)"
                 .to_string(),
         )
@@ -353,7 +360,7 @@ fn count_copies(statistics: &serde_json::Value) -> (u64, u64) {
         .into_iter()
         .flatten()
     {
-        let row: Row = client::rows::rows_of(series).next().unwrap_or_default();
+        let row: ResultRow = client::rows::series_rows(series).next().unwrap_or_default();
         match (row.series.as_str(), series["tags"]["name"].as_str()) {
             ("write", _) => dropped += row.number("subWriteDrop"),
             ("subscriber", None) => all_failures += row.number("writeFailures"),
@@ -393,7 +400,7 @@ mod tests {
     fn destination_has_default_port_and_no_admin_credentials() {
         let url = "https://admin:secret@new/prefix/".parse().unwrap();
         assert_eq!(
-            destination(&url, "p").unwrap(),
+            subscription_url(&url, "p").unwrap(),
             "https://hyperbytedb_migration:p@new:443/prefix"
         );
     }

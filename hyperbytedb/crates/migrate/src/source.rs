@@ -8,22 +8,24 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use clap::Args;
 use client::connection::{Connection, ConnectionError};
 use client::influx_login::InfluxLogin;
-use client::output::Failed;
+use client::output::CommandError;
 use client::server_url::has_port;
-use influxdb_files::{Column, Damage, History, Pieces, Reason, Rows, Schema};
+use influxdb_files::{
+    Column, Corruption, CorruptionKind, Dataset, Schema, SeriesRows, ShardBatches,
+};
 use observability::secrets::redact_url;
 use points::{FieldColumn, Strings, Table, TagSet, Values};
 
-use super::losses::{Loss, NOT_UTF8};
-use super::server::Server;
+use super::losses::{DataLoss, NOT_UTF8};
+use super::server::InfluxServer;
 
 /// The optional prefix of a backup's path.
-const BACKUP: &str = "backup:";
+const BACKUP_PREFIX: &str = "backup:";
 /// How long after a write InfluxDB may still deliver its copy.
 const COPY_DELAY: Duration = Duration::from_secs(300);
 /// The number of shards by which a server is recognised.
-const MARKED_SHARDS: usize = 32;
-const ACCEPT_MISSING: &str = "add --missing-shards-are-empty if you know that it has no points";
+const IDENTITY_SHARDS: usize = 32;
+const MISSING_SHARD_HINT: &str = "add --missing-shards-are-empty if you know that it has no points";
 
 /// The InfluxDB that is migrated.
 #[derive(Debug, Clone, Args)]
@@ -48,20 +50,20 @@ pub struct SourceOptions {
     missing_shards_are_empty: bool,
 }
 
-pub enum Source {
-    Files(Box<Files>),
-    Server(Box<Server>),
+pub enum MigrationSource {
+    Files(Box<FileSource>),
+    Server(Box<InfluxServer>),
 }
 
-pub struct Files {
-    history: History,
+pub struct FileSource {
+    history: Dataset,
     as_of_ns: Option<i64>,
     missing_shards_are_empty: bool,
 }
 
 /// The points of a retention policy in a range of time.
 #[derive(Debug, Clone)]
-pub struct Shard {
+pub struct SourceShard {
     /// Its position among the shards of the source.
     pub index: usize,
     pub database: String,
@@ -77,19 +79,19 @@ pub struct Shard {
 /// A shard that is ready to be read.
 pub enum OpenShard<'a> {
     Files {
-        pieces: Box<Pieces>,
+        reader: Box<ShardBatches>,
         accepts_missing: bool,
     },
-    Server(&'a Server, usize),
+    Server(&'a InfluxServer, usize),
     Empty,
-    Unreadable(Loss),
+    Unreadable(DataLoss),
 }
 
 impl SourceOptions {
     /// The location of the source, without a password.
     pub fn name(&self) -> String {
         match self.connection() {
-            Some(Ok(connection)) => connection.name(),
+            Some(Ok(connection)) => connection.redacted_url(),
             Some(Err(_)) => redact_url(&self.from),
             None => self.from.clone(),
         }
@@ -99,7 +101,7 @@ impl SourceOptions {
     pub fn connection(&self) -> Option<Result<Connection, ConnectionError>> {
         let is_url = self.from.starts_with("http://") || self.from.starts_with("https://");
         // A name without a port is more likely a misspelt directory than a host.
-        let is_address = has_port(&self.from) && !self.from.starts_with(BACKUP);
+        let is_address = has_port(&self.from) && !self.from.starts_with(BACKUP_PREFIX);
         let is_server = is_url || (is_address && !Path::new(&self.from).exists());
         is_server.then(|| self.login.connection(&self.from))
     }
@@ -108,7 +110,7 @@ impl SourceOptions {
     ///
     /// # Errors
     /// When the location has no InfluxDB data.
-    pub fn open(&self) -> Result<Source, Failed> {
+    pub fn open(&self) -> Result<MigrationSource, CommandError> {
         if let Some(connection) = self.connection() {
             if self.wal_dir.is_some() || self.from_config.is_some() {
                 return Err(
@@ -116,9 +118,11 @@ impl SourceOptions {
                         .into(),
                 );
             }
-            return Ok(Source::Server(Box::new(Server::open(&connection?)?)));
+            return Ok(MigrationSource::Server(Box::new(InfluxServer::open(
+                &connection?,
+            )?)));
         }
-        let path = Path::new(self.from.strip_prefix(BACKUP).unwrap_or(&self.from));
+        let path = Path::new(self.from.strip_prefix(BACKUP_PREFIX).unwrap_or(&self.from));
         if self.from.contains('@') && !path.exists() {
             // It may be a URL with a password, which the errors of files would quote.
             let from = redact_url(&self.from);
@@ -127,20 +131,20 @@ impl SourceOptions {
             )
             .into());
         }
-        let options = influxdb_files::Options {
+        let options = influxdb_files::FindOptions {
             wal_dir: self.wal_dir.clone(),
             config: self.from_config.clone(),
-            scratch: self.scratch.clone(),
+            scratch_dir: self.scratch.clone(),
         };
-        let location = influxdb_files::Source::find(path, &options)?;
+        let location = influxdb_files::InfluxSource::find(path, &options)?;
         let history = influxdb_files::open(&location)?;
         let as_of_ns = match &location {
-            influxdb_files::Source::Directories {
+            influxdb_files::InfluxSource::Directories {
                 meta, data, wal, ..
-            } => directory_time(&[meta, data, wal]),
-            influxdb_files::Source::Backup { .. } => history.taken_at,
+            } => snapshot_time(&[meta, data, wal]),
+            influxdb_files::InfluxSource::Backup { .. } => history.taken_at,
         };
-        Ok(Source::Files(Box::new(Files {
+        Ok(MigrationSource::Files(Box::new(FileSource {
             history,
             as_of_ns,
             missing_shards_are_empty: self.missing_shards_are_empty,
@@ -150,7 +154,7 @@ impl SourceOptions {
 
 /// The time of the state in a server's directories. They may be an old snapshot of a disk, which must not replace the
 /// copies that have arrived since.
-fn directory_time(directories: &[&PathBuf]) -> Option<i64> {
+fn snapshot_time(directories: &[&PathBuf]) -> Option<i64> {
     let newest = directories
         .iter()
         .filter_map(|path| last_modified(path))
@@ -175,7 +179,7 @@ fn last_modified(directory: &Path) -> Option<SystemTime> {
         .max()
 }
 
-impl Source {
+impl MigrationSource {
     pub fn schema(&self) -> &Schema {
         match self {
             Self::Files(files) => &files.history.schema,
@@ -197,26 +201,26 @@ impl Source {
     }
 
     /// Identifiers by which the node recognises the server in a later run.
-    pub fn marks(&self) -> BTreeSet<String> {
+    pub fn identity_markers(&self) -> BTreeSet<String> {
         let mut shards = self.shards();
         shards.sort_by_key(|shard| std::cmp::Reverse(shard.id));
-        let shards = shards.iter().take(MARKED_SHARDS);
+        let shards = shards.iter().take(IDENTITY_SHARDS);
         let shards =
             shards.map(|shard| format!("shard:{}/{}/{}", shard.database, shard.id, shard.start));
         let server = match self {
             Self::Files(files) => format!("cluster:{}", files.history.schema.cluster_id),
-            Self::Server(server) => format!("url:{}", server.name()),
+            Self::Server(server) => format!("url:{}", server.redacted_url()),
         };
         shards.chain([server]).collect()
     }
 
-    pub fn shards(&self) -> Vec<Shard> {
+    pub fn shards(&self) -> Vec<SourceShard> {
         let files = match self {
             Self::Files(files) => files,
             Self::Server(server) => return server.shards.clone(),
         };
         let shards = files.history.shards.iter().enumerate();
-        let shards = shards.map(|(index, shard)| Shard {
+        let shards = shards.map(|(index, shard)| SourceShard {
             index,
             database: shard.database.clone(),
             policy: shard.policy.clone(),
@@ -240,36 +244,36 @@ impl Source {
     }
 
     /// Returns harmless warnings about the files, and problems that leave points unread.
-    pub fn remarks(&self) -> (Vec<String>, Vec<String>) {
+    pub fn notes_and_problems(&self) -> (Vec<String>, Vec<String>) {
         let Self::Files(files) = self else {
             return Default::default();
         };
         let (mut notes, mut problems) = (files.history.warnings.clone(), Vec::new());
-        for unread in &files.history.unread {
-            let list = if unread.is_loss() {
+        for skipped in &files.history.unread {
+            let list = if skipped.is_loss() {
                 &mut problems
             } else {
                 &mut notes
             };
             list.push(format!(
                 "skipped: {}: {}",
-                unread.path.display(),
-                unread.why
+                skipped.path.display(),
+                skipped.reason
             ));
         }
         (notes, problems)
     }
 
-    pub fn open_shard(&self, shard: &Shard) -> OpenShard<'_> {
+    pub fn open_shard(&self, shard: &SourceShard) -> OpenShard<'_> {
         let files = match self {
             Self::Files(files) => files,
             Self::Server(server) => return OpenShard::Server(server, shard.index),
         };
         let accepts_missing = files.missing_shards_are_empty;
         let reason = match files.history.shards[shard.index].read() {
-            Ok(pieces) => {
+            Ok(reader) => {
                 return OpenShard::Files {
-                    pieces: Box::new(pieces),
+                    reader: Box::new(reader),
                     accepts_missing,
                 };
             }
@@ -277,11 +281,11 @@ impl Source {
                 return OpenShard::Empty;
             }
             Err(error @ influxdb_files::Error::ShardMissing { .. }) => {
-                format!("{error}; {ACCEPT_MISSING}")
+                format!("{error}; {MISSING_SHARD_HINT}")
             }
             Err(error) => error.to_string(),
         };
-        OpenShard::Unreadable(Loss {
+        OpenShard::Unreadable(DataLoss {
             count: 1,
             reason,
             location: format!("shard {} of {}", shard.id, shard.database),
@@ -293,7 +297,7 @@ impl OpenShard<'_> {
     /// Identifies the contents without reading them; `None` if that is not possible.
     pub fn fingerprint(&self) -> Option<String> {
         match self {
-            Self::Files { pieces, .. } => Some(pieces.fingerprint()),
+            Self::Files { reader, .. } => Some(reader.fingerprint()),
             Self::Empty => Some(String::new()),
             Self::Server(..) | Self::Unreadable(_) => None,
         }
@@ -302,68 +306,72 @@ impl OpenShard<'_> {
     /// Reads the points. Each table has rows of one series, in the order of time.
     ///
     /// # Errors
-    /// When a server stops responding, and the errors of `take`.
+    /// When a server stops responding, and the errors of `on_table`.
     pub fn read(
         self,
-        take: &mut dyn FnMut(Result<Table, Loss>) -> Result<(), Failed>,
-    ) -> Result<(), Failed> {
+        on_table: &mut dyn FnMut(Result<Table, DataLoss>) -> Result<(), CommandError>,
+    ) -> Result<(), CommandError> {
         match self {
             Self::Files {
-                pieces,
+                reader,
                 accepts_missing,
             } => {
-                for piece in *pieces {
-                    match piece {
-                        Err(Damage {
-                            reason: Reason::BaseMissing,
+                for result in *reader {
+                    match result {
+                        Err(Corruption {
+                            reason: CorruptionKind::BaseMissing,
                             ..
                         }) if accepts_missing => {}
-                        piece => take(piece.map(table_of).map_err(|damage| damage_loss(&damage)))?,
+                        result => on_table(
+                            result
+                                .map(rows_to_table)
+                                .map_err(|corruption| corruption_loss(&corruption)),
+                        )?,
                     }
                 }
                 Ok(())
             }
-            Self::Server(server, index) => server.read(index, take),
+            Self::Server(server, index) => server.read_shard(index, on_table),
             Self::Empty => Ok(()),
-            Self::Unreadable(loss) => take(Err(loss)),
+            Self::Unreadable(loss) => on_table(Err(loss)),
         }
     }
 }
 
-fn damage_loss(damage: &Damage) -> Loss {
-    let (count, reason) = match damage.reason {
-        Reason::Name => (1, NOT_UTF8.to_string()),
-        Reason::Text(strings) => (strings as u64, NOT_UTF8.to_string()),
-        Reason::BaseMissing => (1, format!("{}; {ACCEPT_MISSING}", damage.reason)),
+fn corruption_loss(corruption: &Corruption) -> DataLoss {
+    let (count, reason) = match corruption.reason {
+        CorruptionKind::InvalidUtf8Name => (1, NOT_UTF8.to_string()),
+        CorruptionKind::InvalidUtf8Strings(strings) => (strings as u64, NOT_UTF8.to_string()),
+        CorruptionKind::BaseMissing => (1, format!("{}; {MISSING_SHARD_HINT}", corruption.reason)),
         other => (1, other.to_string()),
     };
-    Loss {
+    DataLoss {
         count,
         reason,
-        location: damage.to_string(),
+        location: corruption.to_string(),
     }
 }
 
-fn table_of(rows: Rows) -> Table {
+fn rows_to_table(rows: SeriesRows) -> Table {
     let mut tags = TagSet(rows.tags);
     tags.0.sort();
     let fields = rows.fields.into_iter();
     Table {
         measurement: rows.measurement,
         series: vec![tags],
-        series_of_row: vec![0; rows.times.len()],
+        series_indexes: vec![0; rows.times.len()],
         times: rows.times,
         fields: fields
             .map(|(name, Column { values, present })| FieldColumn {
                 name,
-                values: values_of(values),
+                values: convert_values(values),
                 present,
             })
             .collect(),
     }
 }
 
-fn values_of(values: influxdb_files::Values) -> Values {
+fn convert_values(values: influxdb_files::Values) -> Values {
     match values {
         influxdb_files::Values::Float(values) => Values::Float(values),
         influxdb_files::Values::Integer(values) => Values::Integer(values),

@@ -5,19 +5,21 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::Path;
 
-use client::output::Failed;
+use client::output::CommandError;
 use migration_protocol::Digest;
 use serde::{Deserialize, Serialize};
-use storage::migration::Outcome;
+use storage::migration::ValueOutcome;
 
-use super::losses::Losses;
+use super::losses::LossSummary;
 
 /// A line of the file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Step {
-    Begun(Endpoints),
-    Noted(String),
+pub enum ReportEntry {
+    #[serde(rename = "begun")]
+    Started(Endpoints),
+    #[serde(rename = "noted")]
+    Note(String),
     /// Something that could not be migrated.
     Failed(String),
     /// The statements that `finish` executes.
@@ -47,14 +49,16 @@ pub struct CopiedShard {
     pub shard: u64,
     pub bytes: u64,
     /// Nanoseconds since 1970, like the times of the range.
-    pub at: i64,
+    #[serde(rename = "at")]
+    pub copied_at_ns: i64,
     pub seconds: f64,
     pub first: i64,
     pub last: i64,
     #[serde(flatten)]
     pub digest: Digest,
     #[serde(default)]
-    pub lost: Losses,
+    #[serde(rename = "lost")]
+    pub losses: LossSummary,
 }
 
 /// The result of verifying a retention policy.
@@ -72,26 +76,30 @@ pub struct PolicyReport {
     /// Whether a part of the source could not be read or stored.
     pub is_incomplete: bool,
     /// The number of values that differ.
-    pub totals: BTreeMap<Outcome, u64>,
+    pub totals: BTreeMap<ValueOutcome, u64>,
     /// A sample of the differences.
-    pub differences: Vec<Difference>,
+    pub differences: Vec<ValueDifference>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Difference {
+pub struct ValueDifference {
     pub shard: u64,
     /// A measurement, or a field of a series.
-    pub what: String,
+    #[serde(rename = "what")]
+    pub subject: String,
     /// `None` in files of earlier versions.
-    pub outcome: Option<Outcome>,
+    pub outcome: Option<ValueOutcome>,
     /// The differing values that InfluxDB and the node have.
-    pub values_there: u64,
-    pub values_here: u64,
+    #[serde(rename = "values_there")]
+    pub source_values: u64,
+    #[serde(rename = "values_here")]
+    pub node_values: u64,
 }
 
 #[derive(Debug, Default, Serialize)]
-pub struct Report {
-    pub begun: Option<Endpoints>,
+pub struct MigrationReport {
+    #[serde(rename = "begun")]
+    pub endpoints: Option<Endpoints>,
     pub notes: Vec<String>,
     pub problems: Vec<String>,
     pub postponed: Vec<String>,
@@ -102,12 +110,12 @@ pub struct Report {
     pub finished: Option<i64>,
 }
 
-impl Report {
+impl MigrationReport {
     /// Reads a state file. A killed run may have left a torn line in it.
     ///
     /// # Errors
     /// When it cannot be read, or is another kind of file.
-    pub fn read(path: &Path) -> Result<Self, Failed> {
+    pub fn read(path: &Path) -> Result<Self, CommandError> {
         let text = fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
         let start = br#"{"begun":"#;
         if !text.starts_with(start) && !start.starts_with(&text) {
@@ -118,71 +126,71 @@ impl Report {
             .into());
         }
         let mut report = Self::default();
-        let steps = text
+        let entries = text
             .split(|byte| *byte == b'\n')
             .filter_map(|line| serde_json::from_slice(line).ok());
-        steps.for_each(|step| report.add(step));
+        entries.for_each(|entry| report.add(entry));
         Ok(report)
     }
 
-    pub fn add(&mut self, step: Step) {
-        match step {
-            Step::Begun(endpoints) => self.begun = Some(endpoints),
-            Step::Noted(note) => self.notes.push(note),
-            Step::Failed(problem) => self.problems.push(problem),
-            Step::Postponed(statements) => self.postponed = statements,
-            Step::Copied(shard) => self.shards.push(shard),
-            Step::Verified(new) => {
+    pub fn add(&mut self, entry: ReportEntry) {
+        match entry {
+            ReportEntry::Started(endpoints) => self.endpoints = Some(endpoints),
+            ReportEntry::Note(note) => self.notes.push(note),
+            ReportEntry::Failed(problem) => self.problems.push(problem),
+            ReportEntry::Postponed(statements) => self.postponed = statements,
+            ReportEntry::Copied(shard) => self.shards.push(shard),
+            ReportEntry::Verified(new) => {
                 // Earlier versions appended the results of each run.
                 self.policies
                     .retain(|old| (&old.database, &old.policy) != (&new.database, &new.policy));
                 self.policies.push(new);
             }
-            Step::Finished(at) => self.finished = Some(at),
+            ReportEntry::Finished(finished_ns) => self.finished = Some(finished_ns),
         }
     }
 }
 
-pub struct State {
+pub struct StateWriter {
     file: File,
-    pub report: Report,
+    pub report: MigrationReport,
 }
 
-impl State {
+impl StateWriter {
     /// Starts the report of a run, in place of the last one.
     ///
     /// # Errors
     /// When the file cannot be written, or is another kind of file.
-    pub fn begin(path: &Path, endpoints: Endpoints) -> Result<Self, Failed> {
+    pub fn begin(path: &Path, endpoints: Endpoints) -> Result<Self, CommandError> {
         if path.exists() {
-            Report::read(path)?;
+            MigrationReport::read(path)?;
         }
         let file = File::create(path).map_err(|error| format!("{}: {error}", path.display()))?;
         let mut state = Self {
             file,
-            report: Report::default(),
+            report: MigrationReport::default(),
         };
-        state.add(Step::Begun(endpoints))?;
+        state.add(ReportEntry::Started(endpoints))?;
         Ok(state)
     }
 
     /// Opens an existing file to add to it.
     ///
     /// # Errors
-    /// As [`State::begin`].
-    pub fn resume(path: &Path) -> Result<Self, Failed> {
-        let report = Report::read(path)?;
+    /// As [`StateWriter::begin`].
+    pub fn resume(path: &Path) -> Result<Self, CommandError> {
+        let report = MigrationReport::read(path)?;
         let mut file = OpenOptions::new().append(true).open(path)?;
         // This ends a torn line.
         file.write_all(b"\n")?;
         Ok(Self { file, report })
     }
 
-    pub fn add(&mut self, step: Step) -> io::Result<()> {
-        let mut line = serde_json::to_vec(&step)?;
+    pub fn add(&mut self, entry: ReportEntry) -> io::Result<()> {
+        let mut line = serde_json::to_vec(&entry)?;
         line.push(b'\n');
         self.file.write_all(&line)?;
-        self.report.add(step);
+        self.report.add(entry);
         Ok(())
     }
 }
@@ -200,15 +208,15 @@ mod tests {
             "{\"begun\":{\"from\":\"a\",\"to\":\"b\"}}\n{\"noted\":\"one\"}\n{\"noted\":\"tw",
         )
         .unwrap();
-        State::resume(&path)
+        StateWriter::resume(&path)
             .unwrap()
-            .add(Step::Noted("three".to_string()))
+            .add(ReportEntry::Note("three".to_string()))
             .unwrap();
-        let report = Report::read(&path).unwrap();
+        let report = MigrationReport::read(&path).unwrap();
         assert_eq!(report.notes, ["one", "three"]);
 
         fs::write(&path, "precious").unwrap();
-        assert!(State::begin(&path, report.begun.unwrap()).is_err());
+        assert!(StateWriter::begin(&path, report.endpoints.unwrap()).is_err());
         assert_eq!(fs::read_to_string(&path).unwrap(), "precious");
     }
 }

@@ -6,21 +6,21 @@
 use std::collections::{BTreeMap, HashMap};
 
 use client::connection::encode_parameter;
-use client::output::Failed;
+use client::output::CommandError;
 use migration_protocol::{Digest, MeasurementDigests, SurplusRequest};
 use points::Table;
 use points::digest::visit_digests;
 use serde::{Deserialize, Serialize};
-use storage::migration::{Comparison, Finding, Outcome, Scope};
+use storage::migration::{BatchComparison, FieldFinding, ValueOutcome, VerifyScope};
 
 use super::node_api::NodeApi;
-use super::reading::between;
-use super::sending::{TableSink, pipe};
+use super::reading::rows_between;
+use super::sending::{TableSink, encode_and_send};
 
 /// The number of findings that are kept for each outcome. All are counted.
-const FINDINGS_KEPT: usize = 20;
+const MAX_EXAMPLES: usize = 20;
 /// The number of fields of a range whose matches are kept, in order to name those with surplus values.
-const MATCHED_FIELDS_MAX: usize = 200_000;
+const MAX_MATCHED_FIELDS: usize = 200_000;
 
 /// The digests of the source's values, by measurement.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ pub struct SourceDigests(BTreeMap<String, Digest>);
 
 impl SourceDigests {
     pub fn add(&mut self, table: &Table, time: (i64, i64)) {
-        let Some(table) = between(table, time.0, time.1) else {
+        let Some(table) = rows_between(table, time.0, time.1) else {
             return;
         };
         let total = self.0.entry(table.measurement.clone()).or_default();
@@ -48,15 +48,15 @@ impl SourceDigests {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Findings {
     /// The number of values.
-    pub totals: BTreeMap<Outcome, u64>,
-    pub examples: Vec<Finding>,
+    pub totals: BTreeMap<ValueOutcome, u64>,
+    pub examples: Vec<FieldFinding>,
 }
 
 impl Findings {
-    pub fn add(&mut self, field: &str, outcome: Outcome, values: u64) {
+    pub fn add(&mut self, field: &str, outcome: ValueOutcome, values: u64) {
         if values > 0 {
             *self.totals.entry(outcome).or_default() += values;
-            self.add_example(Finding {
+            self.add_example(FieldFinding {
                 field: field.to_string(),
                 outcome,
                 values,
@@ -64,16 +64,19 @@ impl Findings {
         }
     }
 
-    fn add_example(&mut self, new: Finding) {
+    fn add_example(&mut self, finding: FieldFinding) {
         let mut similar: Vec<_> = self
             .examples
             .iter_mut()
-            .filter(|kept| kept.outcome == new.outcome)
+            .filter(|example| example.outcome == finding.outcome)
             .collect();
-        let has_room = similar.len() < FINDINGS_KEPT;
-        match similar.iter_mut().find(|kept| kept.field == new.field) {
-            Some(kept) => kept.values += new.values,
-            None if has_room => self.examples.push(new),
+        let is_below_limit = similar.len() < MAX_EXAMPLES;
+        match similar
+            .iter_mut()
+            .find(|example| example.field == finding.field)
+        {
+            Some(example) => example.values += finding.values,
+            None if is_below_limit => self.examples.push(finding),
             None => {}
         }
     }
@@ -85,32 +88,32 @@ impl Findings {
 }
 
 /// Returns true unless a client or a later write explains the outcome.
-pub fn is_fault(outcome: Outcome) -> bool {
+pub fn is_fault(outcome: ValueOutcome) -> bool {
     matches!(
         outcome,
-        Outcome::Missing | Outcome::Different | Outcome::Surplus
+        ValueOutcome::Missing | ValueOutcome::Different | ValueOutcome::Surplus
     )
 }
 
 /// The values of a measurement on the node that the source has, too.
 #[derive(Default)]
-struct Matched {
+struct MatchCounts {
     migrated: u64,
     client: u64,
     /// Migrated values by field id; incomplete if there are too many.
     by_field: HashMap<u64, u64>,
 }
 
-/// Compares a scope of the node with the source. `read_again` passes on the source's points once more.
+/// Compares a scope of the node with the source. `reread_source` passes on the source's points once more.
 ///
 /// # Errors
 /// When one of the two sides cannot be read.
 pub fn verify(
     api: &mut NodeApi,
-    scope: &Scope,
+    scope: &VerifyScope,
     source: &SourceDigests,
-    read_again: impl FnOnce(TableSink<'_>) -> Result<(), Failed>,
-) -> Result<Findings, Failed> {
+    reread_source: impl FnOnce(TableSink<'_>) -> Result<(), CommandError>,
+) -> Result<Findings, CommandError> {
     let mut stored: BTreeMap<String, MeasurementDigests> = api.call("digests", scope)?;
     for name in source.0.keys() {
         stored.entry(name.clone()).or_default();
@@ -126,36 +129,36 @@ pub fn verify(
         {
             continue;
         }
-        findings.add(name, Outcome::LaterCopy, digests.later_copies.values);
+        findings.add(name, ValueOutcome::LaterCopy, digests.later_copies.values);
         if expected == digests.migrated {
-            findings.add(name, Outcome::AddedByClient, digests.client.values);
+            findings.add(name, ValueOutcome::AddedByClient, digests.client.values);
         } else {
-            differing.insert(name.as_str(), Matched::default());
+            differing.insert(name.as_str(), MatchCounts::default());
         }
     }
     if differing.is_empty() {
         return Ok(findings);
     }
-    compare_values(api, scope, read_again, &mut differing, &mut findings)?;
-    let names_fields = differing
+    compare_values(api, scope, reread_source, &mut differing, &mut findings)?;
+    let has_field_details = differing
         .values()
         .map(|matched| matched.by_field.len())
         .sum::<usize>()
-        < MATCHED_FIELDS_MAX;
+        < MAX_MATCHED_FIELDS;
     for (name, matched) in differing {
         let digests = stored.get(name).copied().unwrap_or_default();
         findings.add(
             name,
-            Outcome::AddedByClient,
+            ValueOutcome::AddedByClient,
             digests.client.values.saturating_sub(matched.client),
         );
         if digests.migrated.values <= matched.migrated {
             continue;
         }
-        if !names_fields {
+        if !has_field_details {
             findings.add(
                 name,
-                Outcome::Surplus,
+                ValueOutcome::Surplus,
                 digests.migrated.values - matched.migrated,
             );
             continue;
@@ -166,9 +169,9 @@ pub fn verify(
             matched: matched.by_field.into_iter().collect(),
         };
         // The list is empty if a client has only overwritten a value since the digests were made.
-        let surplus: Vec<Finding> = api.call("surplus", &request)?;
+        let surplus: Vec<FieldFinding> = api.call("surplus", &request)?;
         if !surplus.is_empty() {
-            *findings.totals.entry(Outcome::Surplus).or_default() +=
+            *findings.totals.entry(ValueOutcome::Surplus).or_default() +=
                 digests.migrated.values - matched.migrated;
         }
         surplus
@@ -181,19 +184,19 @@ pub fn verify(
 /// Has the node look up every value of some measurements.
 fn compare_values(
     api: &mut NodeApi,
-    scope: &Scope,
-    read_again: impl FnOnce(TableSink<'_>) -> Result<(), Failed>,
-    differing: &mut BTreeMap<&str, Matched>,
+    scope: &VerifyScope,
+    reread_source: impl FnOnce(TableSink<'_>) -> Result<(), CommandError>,
+    differing: &mut BTreeMap<&str, MatchCounts>,
     findings: &mut Findings,
-) -> Result<(), Failed> {
+) -> Result<(), CommandError> {
     let names: Vec<&str> = differing.keys().copied().collect();
     let operation = format!(
         "compare?scope={}",
         encode_parameter(&serde_json::to_string(scope)?)
     );
     let produce = |sink: TableSink<'_>| {
-        read_again(
-            &mut |table| match between(table, scope.time.0, scope.time.1) {
+        reread_source(
+            &mut |table| match rows_between(table, scope.time.0, scope.time.1) {
                 Some(rows) if names.binary_search(&table.measurement.as_str()).is_ok() => {
                     sink(&rows)
                 }
@@ -201,10 +204,10 @@ fn compare_values(
             },
         )
     };
-    let mut fields = 0;
-    pipe(produce, |body| {
-        let comparison: Comparison = api.post(&operation, &body)?;
-        for Finding {
+    let mut field_count = 0;
+    encode_and_send(produce, |body| {
+        let comparison: BatchComparison = api.post(&operation, &body)?;
+        for FieldFinding {
             field,
             outcome,
             values,
@@ -219,8 +222,8 @@ fn compare_values(
             for field in matches {
                 matched.migrated += field.migrated;
                 matched.client += field.client;
-                if fields < MATCHED_FIELDS_MAX {
-                    fields += usize::from(!matched.by_field.contains_key(&field.id));
+                if field_count < MAX_MATCHED_FIELDS {
+                    field_count += usize::from(!matched.by_field.contains_key(&field.id));
                     *matched.by_field.entry(field.id).or_default() += field.migrated;
                 }
             }

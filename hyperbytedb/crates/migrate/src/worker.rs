@@ -3,33 +3,33 @@
 use std::time::Instant;
 
 use client::connection::Connection;
-use client::output::Failed;
-use client::progress::Progress;
+use client::output::CommandError;
+use client::progress::ProgressDisplay;
 use migration_protocol::{Digest, PolicyStatus, RecordRequest};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use storage::Version;
-use storage::migration::{Outcome, Scope, VerifiedRange};
+use storage::migration::{ValueOutcome, VerifiedRange, VerifyScope};
 
-use super::losses::{EXPIRED_BY_CLIENT, EXPIRED_HERE, Losses};
+use super::losses::{EXPIRED_BY_CLIENT, EXPIRED_ON_NODE, LossSummary};
 use super::node_api::NodeApi;
 use super::ranges::ShardRange;
-use super::reading::{Window, read};
-use super::run::now;
-use super::sending::{TableSink, discard, pipe, write};
-use super::source::{OpenShard, Source};
+use super::reading::{CopyWindow, read_shards};
+use super::run::now_ns;
+use super::sending::{TableSink, discard, encode_and_send, write_body};
+use super::source::{MigrationSource, OpenShard};
 use super::verification::{Findings, SourceDigests, verify};
 
 /// The header of writes that copy the history of another database.
-const IMPORT: (&str, &str) = ("x-hyperbytedb-import", "true");
+const IMPORT_HEADER: (&str, &str) = ("x-hyperbytedb-import", "true");
 /// Points that expire this soon are not compared, in nanoseconds; less in short policies.
-const EXPIRING_NS: i64 = 3_600_000_000_000;
+const EXPIRY_MARGIN_NS: i64 = 3_600_000_000_000;
 
 /// A range of a policy, with what is known about it on both sides.
-pub struct Job {
+pub struct MigrationJob {
     pub source_database: String,
     /// The names and times on the node.
-    pub scope: Scope,
+    pub scope: VerifyScope,
     pub range: ShardRange,
     /// Whether the source has all of the policy.
     pub is_complete: bool,
@@ -40,14 +40,14 @@ pub struct Job {
 pub enum JobTarget {
     Policy(PolicyStatus),
     /// The node lacks the policy, so all values have this outcome.
-    Absent(Outcome),
+    Absent(ValueOutcome),
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct JobResult {
     pub digest: Digest,
     pub findings: Findings,
-    pub losses: Losses,
+    pub losses: LossSummary,
     /// An earlier run has verified the same contents.
     #[serde(skip)]
     pub is_unchanged: bool,
@@ -55,13 +55,13 @@ pub struct JobResult {
     pub seconds: f64,
 }
 
-impl Job {
-    fn window(&self) -> Window {
-        let since = |duration_ns| {
+impl MigrationJob {
+    fn window(&self) -> CopyWindow {
+        let retention_cutoff = |duration_ns| {
             if duration_ns == 0 {
                 i64::MIN
             } else {
-                now().saturating_sub(duration_ns)
+                now_ns().saturating_sub(duration_ns)
             }
         };
         let policy = match self.target {
@@ -71,24 +71,26 @@ impl Job {
                 has_client_duration: false,
             },
         };
-        let (kept_since, (first, last)) = (since(policy.duration_ns), self.scope.time);
+        let (retained_since, (first, last)) =
+            (retention_cutoff(policy.duration_ns), self.scope.time);
         let is_shorter =
             policy.duration_ns < self.source_duration_ns || self.source_duration_ns == 0;
-        Window {
+        CopyWindow {
             first,
             last,
-            kept_since,
-            source_kept_since: if is_shorter {
-                since(self.source_duration_ns)
+            retained_since,
+            source_retained_since: if is_shorter {
+                retention_cutoff(self.source_duration_ns)
             } else {
-                kept_since
+                retained_since
             },
-            shortened: if policy.has_client_duration {
+            expiry_reason: if policy.has_client_duration {
                 EXPIRED_BY_CLIENT
             } else {
-                EXPIRED_HERE
+                EXPIRED_ON_NODE
             },
-            compared_since: first.max(kept_since + EXPIRING_NS.min(policy.duration_ns / 10)),
+            compared_since: first
+                .max(retained_since + EXPIRY_MARGIN_NS.min(policy.duration_ns / 10)),
         }
     }
 
@@ -111,22 +113,22 @@ impl Job {
     }
 }
 
-pub struct Worker<'a> {
-    source: &'a Source,
+pub struct MigrationWorker<'a> {
+    source: &'a MigrationSource,
     api: NodeApi,
-    progress: &'a Mutex<Progress>,
+    progress: &'a Mutex<ProgressDisplay>,
     /// The version of the run; `None` if nothing is written.
     run: Option<Version>,
 }
 
-impl<'a> Worker<'a> {
+impl<'a> MigrationWorker<'a> {
     pub fn new(
-        source: &'a Source,
+        source: &'a MigrationSource,
         node: &Connection,
-        progress: &'a Mutex<Progress>,
+        progress: &'a Mutex<ProgressDisplay>,
         run: Option<Version>,
-    ) -> Result<Self, Failed> {
-        let api = NodeApi::new(&node.clone().with_header(IMPORT.0, IMPORT.1))?;
+    ) -> Result<Self, CommandError> {
+        let api = NodeApi::new(&node.clone().with_header(IMPORT_HEADER.0, IMPORT_HEADER.1))?;
         Ok(Self {
             source,
             api,
@@ -135,14 +137,14 @@ impl<'a> Worker<'a> {
         })
     }
 
-    pub fn process(&mut self, job: &Job) -> Result<JobResult, Failed> {
-        let (started, shards) = (Instant::now(), self.open(job));
+    pub fn process(&mut self, job: &MigrationJob) -> Result<JobResult, CommandError> {
+        let (started, shards) = (Instant::now(), self.open_shards(job));
         let fingerprint = job
             .fingerprint(&shards)
             .zip(self.run)
             .filter(|_| job.is_complete);
         let mut result =
-            match self.earlier_result(job, fingerprint.as_ref().map(|(text, _)| text))? {
+            match self.recorded_result(job, fingerprint.as_ref().map(|(text, _)| text))? {
                 Some(result) => result,
                 None => self.copy_and_verify(job, shards)?,
             };
@@ -168,7 +170,7 @@ impl<'a> Worker<'a> {
         Ok(result)
     }
 
-    fn open(&self, job: &Job) -> Vec<OpenShard<'a>> {
+    fn open_shards(&self, job: &MigrationJob) -> Vec<OpenShard<'a>> {
         job.range
             .shards
             .iter()
@@ -176,11 +178,11 @@ impl<'a> Worker<'a> {
             .collect()
     }
 
-    fn earlier_result(
+    fn recorded_result(
         &mut self,
-        job: &Job,
+        job: &MigrationJob,
         fingerprint: Option<&String>,
-    ) -> Result<Option<JobResult>, Failed> {
+    ) -> Result<Option<JobResult>, CommandError> {
         let Some(fingerprint) = fingerprint else {
             return Ok(None);
         };
@@ -196,18 +198,18 @@ impl<'a> Worker<'a> {
 
     fn copy_and_verify(
         &mut self,
-        job: &Job,
+        job: &MigrationJob,
         shards: Vec<OpenShard<'_>>,
-    ) -> Result<JobResult, Failed> {
+    ) -> Result<JobResult, CommandError> {
         let (window, progress) = (job.window(), self.progress);
-        let compared = Scope {
+        let compared_scope = VerifyScope {
             time: (window.compared_since, window.last),
             ..job.scope.clone()
         };
         let mut digests = SourceDigests::default();
         let read_source = |sink: TableSink<'_>| {
-            read(shards, window, &mut |table| {
-                digests.add(table, compared.time);
+            read_shards(shards, window, &mut |table| {
+                digests.add(table, compared_scope.time);
                 progress
                     .lock()
                     .add_values((table.rows() * table.fields.len()) as u64);
@@ -217,10 +219,10 @@ impl<'a> Worker<'a> {
         let run = self
             .run
             .filter(|_| matches!(job.target, JobTarget::Policy(_)));
-        let mut rejected = Losses::default();
+        let mut rejected = LossSummary::default();
         let mut losses = match run {
-            Some(run) => pipe(read_source, |body| {
-                write(
+            Some(run) => encode_and_send(read_source, |body| {
+                write_body(
                     &mut self.api.session,
                     (&job.scope, run),
                     &body,
@@ -231,8 +233,8 @@ impl<'a> Worker<'a> {
         };
         losses.extend(&rejected);
         // What could not be read now may have been copied before, and must stay.
-        let is_whole = job.is_complete && !losses.is_serious();
-        if run.is_some() && is_whole {
+        let is_complete = job.is_complete && !losses.is_serious();
+        if run.is_some() && is_complete {
             self.api.call::<()>("replace", &job.scope)?;
         }
         let mut findings = Findings::default();
@@ -241,24 +243,24 @@ impl<'a> Worker<'a> {
                 let name = format!("all of {}.{}", job.scope.database, job.scope.policy);
                 findings.add(&name, outcome, digests.total().values);
             }
-            JobTarget::Policy(_) if compared.time.0 > compared.time.1 => {}
+            JobTarget::Policy(_) if compared_scope.time.0 > compared_scope.time.1 => {}
             JobTarget::Policy(_) => {
                 let source = self.source;
-                findings = verify(&mut self.api, &compared, &digests, |sink| {
+                findings = verify(&mut self.api, &compared_scope, &digests, |sink| {
                     let shards = job
                         .range
                         .shards
                         .iter()
                         .map(|shard| source.open_shard(shard));
-                    read(shards.collect(), window, sink).map(drop)
+                    read_shards(shards.collect(), window, sink).map(drop)
                 })?;
             }
         }
-        if !is_whole {
-            findings.totals.remove(&Outcome::Surplus);
+        if !is_complete {
+            findings.totals.remove(&ValueOutcome::Surplus);
             findings
                 .examples
-                .retain(|finding| finding.outcome != Outcome::Surplus);
+                .retain(|finding| finding.outcome != ValueOutcome::Surplus);
         }
         Ok(JobResult {
             digest: digests.total(),

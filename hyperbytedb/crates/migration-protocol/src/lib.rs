@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use influxql::format_duration;
 use points::digest::ValueDigest;
 use serde::{Deserialize, Serialize};
-use storage::migration::{OriginDigests, RunRecord, Scope, VerifiedRange};
+use storage::migration::{OriginDigests, RunRecord, VerifiedRange, VerifyScope};
 use storage::{PolicyChange, Privilege, Subscription, Version};
 
 /// The user as which InfluxDB sends copies of its writes. InfluxDB publishes the password in `/debug/vars`, so the user
@@ -168,7 +168,7 @@ impl From<OriginDigests> for MeasurementDigests {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SurplusRequest {
-    pub scope: Scope,
+    pub scope: VerifyScope,
     pub measurement: String,
     /// The ids of fields, each with the number of its migrated values that the source has.
     pub matched: Vec<(u64, u64)>,

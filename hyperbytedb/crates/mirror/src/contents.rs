@@ -8,15 +8,15 @@ use storage::{FileEntry, TableName};
 
 /// The data files in a bucket, by path.
 #[derive(Debug, Default)]
-pub struct Contents {
+pub struct BucketContents {
     /// Complete files.
     files: HashMap<String, Fingerprint>,
     /// Files whose upload started but was not confirmed, so they may exist.
-    begun: HashSet<String>,
+    unconfirmed: HashSet<String>,
     /// The time ranges covered by the files of each measurement, in nanoseconds, both ends inclusive.
-    spans: HashMap<TableName, Vec<(i64, i64)>>,
+    time_ranges: HashMap<TableName, Vec<(i64, i64)>>,
     /// Files that are no longer needed, and since when.
-    unneeded: Vec<(Instant, String)>,
+    obsolete: Vec<(Instant, String)>,
 }
 
 /// Tells files with the same path apart, which a node has after it was restored from the backup of another one.
@@ -41,27 +41,27 @@ impl Fingerprint {
     }
 }
 
-impl Contents {
+impl BucketContents {
     /// Builds the contents from a listing of the bucket. Only files in the manifest are known to be complete; others
     /// were left by an interrupted node.
-    pub fn found(
-        listed: impl Iterator<Item = (String, u64)>,
+    pub fn from_listing(
+        listing: impl Iterator<Item = (String, u64)>,
         manifest: Option<&Manifest>,
         now: Instant,
     ) -> Self {
         let files = manifest.into_iter().flat_map(Manifest::files);
-        let named: HashMap<&str, &FileEntry> =
+        let manifest_files: HashMap<&str, &FileEntry> =
             files.map(|file| (file.path.as_str(), file)).collect();
         let mut contents = Self {
-            spans: manifest.map(spans).unwrap_or_default(),
+            time_ranges: manifest.map(table_time_ranges).unwrap_or_default(),
             ..Self::default()
         };
-        for (path, bytes) in listed {
-            match named.get(path.as_str()) {
+        for (path, bytes) in listing {
+            match manifest_files.get(path.as_str()) {
                 Some(file) if file.bytes == bytes => {
                     contents.files.insert(path, Fingerprint::new(file));
                 }
-                _ => contents.unneeded.push((now, path)),
+                _ => contents.obsolete.push((now, path)),
             }
         }
         contents
@@ -69,18 +69,21 @@ impl Contents {
 
     /// The files of a node that belong in the bucket: those whose last point is older than `before` (in nanoseconds),
     /// and those that overlap with mirrored files, because they may replace these.
-    pub fn wanted(&self, manifest: &Manifest, before: i64) -> Manifest {
-        let mut wanted = manifest.clone();
-        for table in &mut wanted.tables {
-            let spans = self.spans.get(&table.name).map_or(&[][..], Vec::as_slice);
+    pub fn select_for_upload(&self, manifest: &Manifest, before: i64) -> Manifest {
+        let mut selected = manifest.clone();
+        for table in &mut selected.tables {
+            let time_ranges = self
+                .time_ranges
+                .get(&table.name)
+                .map_or(&[][..], Vec::as_slice);
             table.files.retain(|file| {
-                let meets =
+                let overlaps =
                     |(from, to): &(i64, i64)| *from <= file.max_time && *to >= file.min_time;
-                file.max_time < before || spans.iter().any(meets)
+                file.max_time < before || time_ranges.iter().any(overlaps)
             });
         }
-        wanted.tables.retain(|table| !table.files.is_empty());
-        wanted
+        selected.tables.retain(|table| !table.files.is_empty());
+        selected
     }
 
     /// The paths of the complete files.
@@ -96,58 +99,59 @@ impl Contents {
                 !self
                     .files
                     .get(&file.path)
-                    .is_some_and(|there| there.matches(file))
+                    .is_some_and(|fingerprint| fingerprint.matches(file))
             })
             .cloned()
             .collect()
     }
 
     /// Records that the upload of a file has started.
-    pub fn begin(&mut self, file: &FileEntry) {
-        self.begun.insert(file.path.clone());
+    pub fn record_upload_started(&mut self, file: &FileEntry) {
+        self.unconfirmed.insert(file.path.clone());
     }
 
     /// Records that a file was uploaded.
-    pub fn add(&mut self, file: &FileEntry) {
-        self.begun.remove(&file.path);
+    pub fn record_uploaded(&mut self, file: &FileEntry) {
+        self.unconfirmed.remove(&file.path);
         self.files.insert(file.path.clone(), Fingerprint::new(file));
     }
 
     /// Records that the manifest was uploaded. Files that it does not list are no longer needed.
-    pub fn settle(&mut self, manifest: &Manifest, now: Instant) {
-        self.spans = spans(manifest);
-        let named: HashSet<&str> = manifest.files().map(|file| file.path.as_str()).collect();
-        let is_gone = |path: &String| !named.contains(path.as_str());
-        let gone = self.files.extract_if(|path, _| is_gone(path));
-        let gone = gone.map(|(path, _)| path);
-        let gone = gone.chain(self.begun.extract_if(is_gone));
-        self.unneeded.extend(gone.map(|path| (now, path)));
+    pub fn record_manifest(&mut self, manifest: &Manifest, now: Instant) {
+        self.time_ranges = table_time_ranges(manifest);
+        let manifest_paths: HashSet<&str> =
+            manifest.files().map(|file| file.path.as_str()).collect();
+        let is_obsolete = |path: &String| !manifest_paths.contains(path.as_str());
+        let obsolete = self.files.extract_if(|path, _| is_obsolete(path));
+        let obsolete = obsolete.map(|(path, _)| path);
+        let obsolete = obsolete.chain(self.unconfirmed.extract_if(is_obsolete));
+        self.obsolete.extend(obsolete.map(|path| (now, path)));
     }
 
-    /// The files to delete, because they have not been needed for `after`.
-    pub fn due(&mut self, now: Instant, after: Duration) -> Vec<String> {
+    /// The files to delete, because they have not been needed for `delay`.
+    pub fn due_for_deletion(&mut self, now: Instant, delay: Duration) -> Vec<String> {
         // A restored node may have reused a file name.
         let files = &self.files;
-        self.unneeded.retain(|(_, path)| !files.contains_key(path));
-        let due = self.unneeded.iter();
-        due.filter(|(since, _)| now.saturating_duration_since(*since) >= after)
+        self.obsolete.retain(|(_, path)| !files.contains_key(path));
+        let due = self.obsolete.iter();
+        due.filter(|(since, _)| now.saturating_duration_since(*since) >= delay)
             .map(|(_, path)| path.clone())
             .collect()
     }
 
     /// Records that a file was deleted.
-    pub fn forget(&mut self, removed: &str) {
-        self.unneeded.retain(|(_, path)| path != removed);
+    pub fn record_deleted(&mut self, deleted_path: &str) {
+        self.obsolete.retain(|(_, path)| path != deleted_path);
     }
 }
 
-fn spans(manifest: &Manifest) -> HashMap<TableName, Vec<(i64, i64)>> {
-    let of_table = |table: &ManifestTable| {
+fn table_time_ranges(manifest: &Manifest) -> HashMap<TableName, Vec<(i64, i64)>> {
+    let table_ranges = |table: &ManifestTable| {
         let files = table.files.iter();
-        let spans = files.map(|file| (file.min_time, file.max_time));
-        (table.name.clone(), spans.collect())
+        let ranges = files.map(|file| (file.min_time, file.max_time));
+        (table.name.clone(), ranges.collect())
     };
-    manifest.tables.iter().map(of_table).collect()
+    manifest.tables.iter().map(table_ranges).collect()
 }
 
 #[cfg(test)]
@@ -193,56 +197,63 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_may_have_arrived_is_removed_when_it_is_not_needed() {
+    fn unconfirmed_upload_is_deleted_when_obsolete() {
         let (node, now) = (manifest(&[("a", 1), ("b", 1)]), Instant::now());
-        let mut contents = Contents::default();
+        let mut contents = BucketContents::default();
         for file in node.files() {
-            contents.begin(file);
+            contents.record_upload_started(file);
         }
         // The bucket never learns of `b` when both files are compacted into another one.
-        contents.add(node.files().next().unwrap());
-        contents.settle(&node, now);
-        assert_eq!(contents.due(now, Duration::ZERO), [""; 0]);
-        contents.settle(&manifest(&[("c", 2)]), now);
-        assert_eq!(contents.due(now, Duration::ZERO), ["a", "b"]);
+        contents.record_uploaded(node.files().next().unwrap());
+        contents.record_manifest(&node, now);
+        assert_eq!(contents.due_for_deletion(now, Duration::ZERO), [""; 0]);
+        contents.record_manifest(&manifest(&[("c", 2)]), now);
+        assert_eq!(contents.due_for_deletion(now, Duration::ZERO), ["a", "b"]);
     }
 
     #[test]
-    fn young_files_stay_away_unless_they_replace_some() {
-        let at = |path: &str, time: i64| {
+    fn recent_files_upload_only_if_overlapping_mirrored_files() {
+        let manifest_at = |path: &str, time: i64| {
             let mut manifest = manifest(&[(path, 1)]);
             let file = &mut manifest.tables[0].files[0];
             (file.min_time, file.max_time) = (time, time + 10);
             manifest
         };
-        let mut node = at("old", 0);
+        let mut node = manifest_at("old", 0);
         node.tables[0]
             .files
-            .extend(at("young", 100).tables.remove(0).files);
-        let mut contents = Contents::default();
-        let wanted = |contents: &Contents, manifest| {
-            let wanted = contents.wanted(manifest, 50);
-            wanted
+            .extend(manifest_at("young", 100).tables.remove(0).files);
+        let mut contents = BucketContents::default();
+        let selected_paths = |contents: &BucketContents, manifest| {
+            let selected = contents.select_for_upload(manifest, 50);
+            selected
                 .files()
                 .map(|file| file.path.clone())
                 .collect::<Vec<_>>()
         };
-        assert_eq!(wanted(&contents, &node), ["old"]);
-        contents.settle(&contents.wanted(&node, 50), Instant::now());
-        let merged = at("merged", 5);
-        assert_eq!(contents.wanted(&merged, 0).files().count(), 1);
-        assert_eq!(contents.wanted(&at("next", 11), 0).files().count(), 0);
+        assert_eq!(selected_paths(&contents, &node), ["old"]);
+        contents.record_manifest(&contents.select_for_upload(&node, 50), Instant::now());
+        let compacted = manifest_at("merged", 5);
+        assert_eq!(contents.select_for_upload(&compacted, 0).files().count(), 1);
+        assert_eq!(
+            contents
+                .select_for_upload(&manifest_at("next", 11), 0)
+                .files()
+                .count(),
+            0
+        );
     }
 
     #[test]
-    fn a_file_with_the_same_path_and_length_but_other_checksums_is_missing() {
+    fn file_with_different_checksum_counts_as_missing() {
         let with_checksum = |checksum| {
             let mut manifest = manifest(&[("a", 1)]);
             manifest.tables[0].files[0].crc32c = vec![checksum];
             manifest
         };
-        let listed = [("a".to_string(), 1)].into_iter();
-        let contents = Contents::found(listed, Some(&with_checksum(1)), Instant::now());
+        let listing = [("a".to_string(), 1)].into_iter();
+        let contents =
+            BucketContents::from_listing(listing, Some(&with_checksum(1)), Instant::now());
         assert_eq!(paths(&contents.missing(&with_checksum(1))), [""; 0]);
         assert_eq!(paths(&contents.missing(&with_checksum(2))), ["a"]);
     }
@@ -250,36 +261,38 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     #[test]
-    fn files_go_an_hour_after_the_last_manifest_that_names_them() {
+    fn obsolete_files_are_deleted_after_delay() {
         let now = Instant::now();
-        let mut contents = Contents::default();
+        let mut contents = BucketContents::default();
         let first = manifest(&[("a", 1), ("b", 2)]);
         for file in contents.missing(&first) {
-            contents.add(&file);
+            contents.record_uploaded(&file);
         }
-        contents.settle(&first, now);
+        contents.record_manifest(&first, now);
         let second = manifest(&[("b", 2), ("c", 3)]);
         let missing = contents.missing(&second);
         assert_eq!(paths(&missing), ["c"]);
-        contents.add(&missing[0]);
-        contents.settle(&second, now);
-        assert_eq!(contents.due(now, HOUR), [""; 0]);
-        assert_eq!(contents.due(now + HOUR, HOUR), ["a"]);
-        contents.forget("a");
-        assert_eq!(contents.due(now + HOUR, HOUR), [""; 0]);
+        contents.record_uploaded(&missing[0]);
+        contents.record_manifest(&second, now);
+        assert_eq!(contents.due_for_deletion(now, HOUR), [""; 0]);
+        assert_eq!(contents.due_for_deletion(now + HOUR, HOUR), ["a"]);
+        contents.record_deleted("a");
+        assert_eq!(contents.due_for_deletion(now + HOUR, HOUR), [""; 0]);
     }
 
     #[test]
-    fn what_an_earlier_run_left_is_written_anew_or_removed() {
+    fn leftover_objects_are_uploaded_again_or_deleted() {
         let now = Instant::now();
         let before = manifest(&[("a", 1), ("b", 2)]);
-        let listed = [("a", 1), ("b", 1), ("x", 9), ("y", 9)];
-        let listed = listed.map(|(path, bytes)| (path.to_string(), bytes));
-        let mut contents = Contents::found(listed.into_iter(), Some(&before), now);
+        let listing = [("a", 1), ("b", 1), ("x", 9), ("y", 9)];
+        let listing = listing.map(|(path, bytes)| (path.to_string(), bytes));
+        let mut contents = BucketContents::from_listing(listing.into_iter(), Some(&before), now);
         let next = manifest(&[("a", 1), ("b", 2), ("x", 9)]);
         let missing = contents.missing(&next);
         assert_eq!(paths(&missing), ["b", "x"]);
-        missing.iter().for_each(|file| contents.add(file));
-        assert_eq!(contents.due(now, Duration::ZERO), ["y"]);
+        missing
+            .iter()
+            .for_each(|file| contents.record_uploaded(file));
+        assert_eq!(contents.due_for_deletion(now, Duration::ZERO), ["y"]);
     }
 }

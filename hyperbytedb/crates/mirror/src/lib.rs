@@ -23,16 +23,16 @@ use storage::StorageError;
 use storage::backup::Manifest;
 
 pub use owner::Predecessors;
-pub use recover::{Found, Recovered, find};
+pub use recover::{MirroredNode, RecoverySummary, find_mirrored_node};
 pub use remote::{BYTES_READ, BucketFiles};
-pub use worker::{BYTES_SENT, BYTES_WAITING, FAILURES, FILES_WAITING, Mirror, MirrorStatus};
+pub use worker::{BYTES_SENT, BYTES_WAITING, FAILURES, FILES_WAITING, MirrorStatus, MirrorWorker};
 
 /// Prefix of the data files, whose keys follow their paths in the data directory.
-const FILES: &str = "data/";
-const MANIFEST: &str = "manifest.json.gz";
+const FILES_PREFIX: &str = "data/";
+const MANIFEST_KEY: &str = "manifest.json.gz";
 
 /// The number of concurrent transfers.
-const TRANSFERS: usize = 8;
+const CONCURRENT_UPLOADS: usize = 8;
 
 /// The reason why the bucket is incomplete, or why no node can be restored from it.
 #[derive(Debug, thiserror::Error)]
@@ -42,27 +42,27 @@ pub enum MirrorError {
     #[error("{0}")]
     Storage(#[from] StorageError),
     #[error(
-        "{place} holds the files of another database: set another storage.s3.prefix to keep both. Otherwise, \
+        "{location} holds the files of another database: set another storage.s3.prefix to keep both. Otherwise, \
          `hyperbytedb recover --from s3 --force` replaces this node's data with the bucket's, and deleting the \
-         object {place}{} lets this node's data replace the bucket's",
-        owner::OWNER
+         object {location}{} lets this node's data replace the bucket's",
+        owner::OWNER_KEY
     )]
-    Taken { place: String },
-    #[error("{place}: there is no manifest: no node has completed an upload to this location")]
-    Empty { place: String },
-    #[error("{place} is corrupt: {message}")]
-    Damaged { place: String, message: String },
+    OwnedByOther { location: String },
+    #[error("{location}: there is no manifest: no node has completed an upload to this location")]
+    NoManifest { location: String },
+    #[error("{location} is corrupt: {message}")]
+    Corrupt { location: String, message: String },
     #[error("{0}")]
-    Stopped(&'static str),
+    TaskFailed(&'static str),
 }
 
 impl MirrorError {
     /// Returns true if the error persists until somebody fixes its cause.
     #[must_use]
-    pub fn is_final(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         match self {
-            Self::Taken { .. } => true,
-            Self::Bucket(error) => error.is_final(),
+            Self::OwnedByOther { .. } => true,
+            Self::Bucket(error) => error.is_permanent(),
             _ => false,
         }
     }
@@ -70,29 +70,29 @@ impl MirrorError {
 
 /// The object key of a data file.
 #[must_use]
-pub fn key_of(path: &str) -> String {
-    format!("{FILES}{path}")
+pub fn object_key(path: &str) -> String {
+    format!("{FILES_PREFIX}{path}")
 }
 
 async fn read_manifest(bucket: &Bucket) -> Result<Option<Manifest>, MirrorError> {
-    let Some(packed) = bucket.get(MANIFEST).await? else {
+    let Some(compressed) = bucket.get(MANIFEST_KEY).await? else {
         return Ok(None);
     };
-    let damaged = |error: &dyn fmt::Display| MirrorError::Damaged {
-        place: bucket.place(MANIFEST),
+    let corrupt = |error: &dyn fmt::Display| MirrorError::Corrupt {
+        location: bucket.location(MANIFEST_KEY),
         message: error.to_string(),
     };
     let mut text = Vec::new();
-    let unpacked = GzDecoder::new(packed.as_slice()).read_to_end(&mut text);
-    unpacked.map_err(|error| damaged(&error))?;
-    let manifest: Manifest = serde_json::from_slice(&text).map_err(|error| damaged(&error))?;
-    manifest.check()?;
+    let decompressed = GzDecoder::new(compressed.as_slice()).read_to_end(&mut text);
+    decompressed.map_err(|error| corrupt(&error))?;
+    let manifest: Manifest = serde_json::from_slice(&text).map_err(|error| corrupt(&error))?;
+    manifest.validate()?;
     Ok(Some(manifest))
 }
 
-fn pack(manifest: &Manifest) -> std::io::Result<Vec<u8>> {
-    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-    serde_json::to_writer(&mut packed, manifest)?;
-    packed.flush()?;
-    packed.finish()
+fn encode_manifest(manifest: &Manifest) -> std::io::Result<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    serde_json::to_writer(&mut encoder, manifest)?;
+    encoder.flush()?;
+    encoder.finish()
 }

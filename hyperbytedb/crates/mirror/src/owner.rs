@@ -15,7 +15,7 @@ use storage::StorageError;
 use super::MirrorError;
 
 /// The key of the object with the owner's id.
-pub(super) const OWNER: &str = "owner";
+pub(super) const OWNER_KEY: &str = "owner";
 const PREDECESSORS_FILE: &str = "bucket-predecessors";
 
 fn format_id(db_id: u64) -> String {
@@ -23,7 +23,7 @@ fn format_id(db_id: u64) -> String {
 }
 
 pub(super) async fn read_owner(bucket: &Bucket) -> Result<Option<String>, MirrorError> {
-    let owner = bucket.get(OWNER).await?;
+    let owner = bucket.get(OWNER_KEY).await?;
     Ok(owner.map(|id| String::from_utf8_lossy(&id).into_owned()))
 }
 
@@ -37,7 +37,7 @@ impl Predecessors {
     /// # Errors
     /// When the file exists but cannot be read.
     pub fn read(meta_dir: &Path) -> Result<Self, StorageError> {
-        let path = path_in(meta_dir);
+        let path = predecessors_path(meta_dir);
         match fs::read_to_string(&path) {
             Ok(text) => Ok(Self(text.lines().map(str::to_string).collect())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
@@ -55,7 +55,7 @@ impl Predecessors {
     /// # Errors
     /// When the file cannot be written.
     pub fn write(&self, meta_dir: &Path) -> Result<(), StorageError> {
-        let path = path_in(meta_dir);
+        let path = predecessors_path(meta_dir);
         let written = File::create(&path).and_then(|mut file| {
             file.write_all(self.0.join("\n").as_bytes())?;
             file.sync_all()?;
@@ -70,20 +70,20 @@ impl Predecessors {
     /// When another database owns the bucket, or the bucket cannot be read.
     pub async fn check(&self, settings: &MirrorSettings) -> Result<(), MirrorError> {
         let bucket = Bucket::open(&settings.bucket).await?;
-        self.admit(read_owner(&bucket).await?, &bucket)
+        self.check_owner(read_owner(&bucket).await?, &bucket)
     }
 
-    fn admit(&self, owner: Option<String>, bucket: &Bucket) -> Result<(), MirrorError> {
+    fn check_owner(&self, owner: Option<String>, bucket: &Bucket) -> Result<(), MirrorError> {
         if owner.is_none_or(|owner| self.0.contains(&owner)) {
             return Ok(());
         }
-        Err(MirrorError::Taken {
-            place: bucket.place(""),
+        Err(MirrorError::OwnedByOther {
+            location: bucket.location(""),
         })
     }
 }
 
-fn path_in(meta_dir: &Path) -> PathBuf {
+fn predecessors_path(meta_dir: &Path) -> PathBuf {
     meta_dir.join(PREDECESSORS_FILE)
 }
 
@@ -95,10 +95,10 @@ pub(super) async fn claim(bucket: &Bucket, db_id: u64, meta_dir: &Path) -> Resul
     let id = format_id(db_id);
     let owner = read_owner(bucket).await?;
     if owner.as_ref() != Some(&id) {
-        Predecessors::read(meta_dir)?.admit(owner, bucket)?;
-        bucket.put(OWNER, id.into_bytes()).await?;
+        Predecessors::read(meta_dir)?.check_owner(owner, bucket)?;
+        bucket.put(OWNER_KEY, id.into_bytes()).await?;
     }
-    let path = path_in(meta_dir);
+    let path = predecessors_path(meta_dir);
     match fs::remove_file(&path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             Err(StorageError::io("cannot remove", &path, error).into())

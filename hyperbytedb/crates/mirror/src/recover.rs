@@ -8,11 +8,11 @@ use storage::backup::{Manifest, restore_from};
 use storage::{EngineConfig, FileEntry, StorageError};
 
 use super::owner::{Predecessors, read_owner};
-use super::{BucketFiles, FILES, MirrorError, key_of, read_manifest};
+use super::{BucketFiles, FILES_PREFIX, MirrorError, object_key, read_manifest};
 
 /// A summary of the restored node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Recovered {
+pub struct RecoverySummary {
     pub databases: usize,
     pub files: usize,
     pub bytes: u64,
@@ -21,7 +21,7 @@ pub struct Recovered {
 }
 
 /// A node in a bucket.
-pub struct Found {
+pub struct MirroredNode {
     bucket: Bucket,
     manifest: Manifest,
 }
@@ -30,26 +30,26 @@ pub struct Found {
 ///
 /// # Errors
 /// When there is no manifest, or the bucket cannot be read.
-pub async fn find(settings: &MirrorSettings) -> Result<Found, MirrorError> {
+pub async fn find_mirrored_node(settings: &MirrorSettings) -> Result<MirroredNode, MirrorError> {
     let bucket = Bucket::open(&settings.bucket).await?;
     let manifest = read_manifest(&bucket).await?;
-    let manifest = manifest.ok_or_else(|| MirrorError::Empty {
-        place: bucket.place(""),
+    let manifest = manifest.ok_or_else(|| MirrorError::NoManifest {
+        location: bucket.location(""),
     })?;
-    Ok(Found { bucket, manifest })
+    Ok(MirroredNode { bucket, manifest })
 }
 
 /// The data files in a bucket with their lengths, whether the manifest lists them or not.
-async fn files_in(bucket: &Bucket) -> Result<HashMap<String, u64>, MirrorError> {
-    let listed = bucket.list(FILES).await?.into_iter();
-    let files = listed.filter_map(|object| {
-        let path = object.key.strip_prefix(FILES)?;
+async fn list_data_files(bucket: &Bucket) -> Result<HashMap<String, u64>, MirrorError> {
+    let objects = bucket.list(FILES_PREFIX).await?.into_iter();
+    let files = objects.filter_map(|object| {
+        let path = object.key.strip_prefix(FILES_PREFIX)?;
         Some((path.to_string(), object.bytes))
     });
     Ok(files.collect())
 }
 
-impl Found {
+impl MirroredNode {
     /// Lists the files that the bucket must contain.
     #[must_use]
     pub fn manifest(&self) -> &Manifest {
@@ -61,7 +61,7 @@ impl Found {
     /// # Errors
     /// When the bucket cannot be listed.
     pub async fn files(&self) -> Result<HashMap<String, u64>, MirrorError> {
-        files_in(&self.bucket).await
+        list_data_files(&self.bucket).await
     }
 
     /// Creates the catalog of an empty node, whose files stay in the bucket until they are read. The node takes
@@ -73,20 +73,20 @@ impl Found {
         self,
         config: &EngineConfig,
         settings: &MirrorSettings,
-    ) -> Result<Recovered, MirrorError> {
+    ) -> Result<RecoverySummary, MirrorError> {
         let Self { bucket, manifest } = self;
-        let there = files_in(&bucket).await?;
-        let is_missing = |file: &&FileEntry| there.get(&file.path) != Some(&file.bytes);
+        let file_sizes = list_data_files(&bucket).await?;
+        let is_missing = |file: &&FileEntry| file_sizes.get(&file.path) != Some(&file.bytes);
         if let Some(file) = manifest.files().find(is_missing) {
-            return Err(MirrorError::Damaged {
-                place: bucket.place(&key_of(&file.path)),
+            return Err(MirrorError::Corrupt {
+                location: bucket.location(&object_key(&file.path)),
                 message: format!(
                     "the object is missing or does not have the expected {} bytes",
                     file.bytes
                 ),
             });
         }
-        let recovered = Recovered {
+        let summary = RecoverySummary {
             databases: manifest.databases.len(),
             files: manifest.files().count(),
             bytes: manifest.files().map(|file| file.bytes).sum(),
@@ -95,15 +95,15 @@ impl Found {
         let predecessors = Predecessors(read_owner(&bucket).await?.into_iter().collect());
         let remote = BucketFiles::open(settings).await?;
         let config = config.clone();
-        let made = tokio::task::spawn_blocking(move || {
+        let task = tokio::task::spawn_blocking(move || {
             let directory = &config.data_dir;
             std::fs::create_dir_all(directory)
                 .map_err(|error| StorageError::io("cannot create directory", directory, error))?;
             restore_from(&config, &manifest, Some(remote))?;
             predecessors.write(&config.meta_dir)
         });
-        made.await
-            .map_err(|_| MirrorError::Stopped("creating the catalog failed"))??;
-        Ok(recovered)
+        task.await
+            .map_err(|_| MirrorError::TaskFailed("creating the catalog failed"))??;
+        Ok(summary)
     }
 }

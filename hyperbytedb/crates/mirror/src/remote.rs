@@ -8,13 +8,13 @@ use std::time::Duration;
 use config::MirrorSettings;
 use metrics::counter;
 use s3::Bucket;
-use storage::{Answer, Remote};
+use storage::{PendingBytes, RemoteStore};
 use tokio::runtime::{Builder, Runtime};
 
-use super::{MirrorError, key_of};
+use super::{MirrorError, object_key};
 
 /// The time limit for reading a part of a file, including all retries.
-const LIMIT: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Bytes of files read from the bucket.
 pub const BYTES_READ: &str = "hyperbytedb_bucket_read_bytes_total";
@@ -40,32 +40,32 @@ impl BucketFiles {
         Ok(Arc::new(Self {
             bucket: Bucket::open(&settings.bucket).await?,
             runtime: Some(runtime.map_err(|_| {
-                MirrorError::Stopped("cannot start the thread that reads from the bucket")
+                MirrorError::TaskFailed("cannot start the thread that reads from the bucket")
             })?),
         }))
     }
 }
 
-impl Remote for BucketFiles {
-    fn ask(&self, path: &str, offset: u64, length: u64) -> Answer {
+impl RemoteStore for BucketFiles {
+    fn request_range(&self, path: &str, offset: u64, length: u64) -> PendingBytes {
         let Some(runtime) = &self.runtime else {
             return Box::new(|| Err(io::ErrorKind::BrokenPipe.into()));
         };
-        let (answer, answered) = sync_channel(1);
-        let (bucket, key) = (self.bucket.clone(), key_of(path));
-        let place = bucket.place(&key);
+        let (sender, receiver) = sync_channel(1);
+        let (bucket, key) = (self.bucket.clone(), object_key(path));
+        let location = bucket.location(&key);
         runtime.spawn(async move {
             // The caller may have given up.
-            let _gone = answer.send(bucket.get_range(&key, offset, length).await);
+            let _sent = sender.send(bucket.get_range(&key, offset, length).await);
         });
-        Box::new(move || match answered.recv_timeout(LIMIT) {
+        Box::new(move || match receiver.recv_timeout(READ_TIMEOUT) {
             Ok(Ok(bytes)) => {
                 counter!(BYTES_READ).increment(length);
                 Ok(bytes)
             }
             Ok(Err(error)) => Err(io::Error::other(error)),
             Err(_) => {
-                let message = format!("timed out reading {place}");
+                let message = format!("timed out reading {location}");
                 Err(io::Error::new(io::ErrorKind::TimedOut, message))
             }
         })

@@ -15,19 +15,22 @@ use storage::backup::{Backup, Manifest};
 use storage::{Engine, FileEntry};
 use tokio::task::JoinSet;
 
-use super::contents::Contents;
-use super::{FILES, MANIFEST, MirrorError, TRANSFERS, key_of, owner, pack, read_manifest};
+use super::contents::BucketContents;
+use super::{
+    CONCURRENT_UPLOADS, FILES_PREFIX, MANIFEST_KEY, MirrorError, encode_manifest, object_key,
+    owner, read_manifest,
+};
 
 /// The delay between two sync passes: `POLL_INTERVAL_FACTOR` times the duration of the last pass, clamped to
 /// `POLL_INTERVAL_MIN` and `POLL_INTERVAL_MAX`.
-const REST: Duration = Duration::from_secs(1);
-const REST_MAX: Duration = Duration::from_secs(60);
-const REST_FACTOR: u32 = 50;
+const POLL_INTERVAL_MIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(60);
+const POLL_INTERVAL_FACTOR: u32 = 50;
 /// The delay after an error.
-const PAUSE: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The time that startup waits for the bucket.
-const START: Duration = Duration::from_secs(10);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Bytes uploaded to the bucket.
 pub const BYTES_SENT: &str = "hyperbytedb_bucket_sent_bytes_total";
@@ -45,14 +48,14 @@ pub struct MirrorStatus(Arc<Mutex<Option<String>>>);
 impl MirrorStatus {
     /// The last error, unless an upload has succeeded since.
     #[must_use]
-    pub fn trouble(&self) -> Option<String> {
+    pub fn last_error(&self) -> Option<String> {
         self.0.lock().clone()
     }
 
-    fn set(&self, trouble: Option<String>) {
-        let mut held = self.0.lock();
-        if *held != trouble {
-            match &trouble {
+    fn set(&self, new_error: Option<String>) {
+        let mut last_error = self.0.lock();
+        if *last_error != new_error {
+            match &new_error {
                 Some(error) => tracing::warn!(
                     error,
                     "cannot upload files to the bucket; they stay on the local disk until it succeeds"
@@ -60,12 +63,12 @@ impl MirrorStatus {
                 None => tracing::info!("the bucket is up to date again"),
             }
         }
-        *held = trouble;
+        *last_error = new_error;
     }
 }
 
 /// Uploads the files of a node to its bucket.
-pub struct Mirror {
+pub struct MirrorWorker {
     engine: Arc<Engine>,
     bucket: Bucket,
     meta_dir: PathBuf,
@@ -75,24 +78,26 @@ pub struct Mirror {
     cache_bytes_max: u64,
     status: MirrorStatus,
     /// `None` until the bucket was listed.
-    contents: Option<Contents>,
+    contents: Option<BucketContents>,
     /// The hash of the manifest in the bucket.
-    told: Option<u64>,
+    manifest_hash: Option<u64>,
     /// The time that the last sync pass needed to list the node's files.
-    looked: Duration,
+    scan_duration: Duration,
 }
 
-/// The delay after a sync pass that took `looked`. A full disk shortens it, because local copies of mirrored
+/// The delay after a sync pass that took `scan_duration`. A full disk shortens it, because local copies of mirrored
 /// files can be evicted.
-fn rest_after(looked: Duration, has_failed: bool, is_disk_full: bool) -> Duration {
+fn poll_interval(scan_duration: Duration, has_failed: bool, is_disk_full: bool) -> Duration {
     match (has_failed, is_disk_full) {
-        (true, _) => PAUSE,
-        (false, true) => looked.clamp(REST, REST_MAX),
-        (false, false) => (looked * REST_FACTOR).clamp(REST, REST_MAX),
+        (true, _) => RETRY_DELAY,
+        (false, true) => scan_duration.clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX),
+        (false, false) => {
+            (scan_duration * POLL_INTERVAL_FACTOR).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
+        }
     }
 }
 
-impl Mirror {
+impl MirrorWorker {
     /// Checks that the bucket can be used. An unreachable bucket is retried later.
     ///
     /// # Errors
@@ -111,16 +116,16 @@ impl Mirror {
             cache_bytes_max: settings.cache_bytes_max,
             status: status.clone(),
             contents: None,
-            told: None,
-            looked: Duration::ZERO,
+            manifest_hash: None,
+            scan_duration: Duration::ZERO,
         };
         // The bucket is listed later, because a list of a million objects takes minutes.
-        match tokio::time::timeout(START, mirror.claim()).await {
-            Ok(Err(error)) if error.is_final() => return Err(error),
+        match tokio::time::timeout(STARTUP_TIMEOUT, mirror.claim()).await {
+            Ok(Err(error)) if error.is_permanent() => return Err(error),
             Ok(Err(error)) => status.set(Some(error.to_string())),
             Err(_) => status.set(Some(format!(
                 "timed out waiting for {}",
-                mirror.bucket.place("")
+                mirror.bucket.location("")
             ))),
             Ok(Ok(())) => {}
         }
@@ -132,29 +137,33 @@ impl Mirror {
         owner::claim(&self.bucket, db_id, &self.meta_dir).await
     }
 
-    async fn look(&mut self) -> Result<(), MirrorError> {
+    async fn load_contents(&mut self) -> Result<(), MirrorError> {
         self.claim().await?;
         let manifest = read_manifest(&self.bucket).await?;
-        let listed = self.bucket.list(FILES).await?;
-        let paths = listed.into_iter().filter_map(|object| {
-            let path = object.key.strip_prefix(FILES)?.to_string();
+        let objects = self.bucket.list(FILES_PREFIX).await?;
+        let paths = objects.into_iter().filter_map(|object| {
+            let path = object.key.strip_prefix(FILES_PREFIX)?.to_string();
             Some((path, object.bytes))
         });
-        self.contents = Some(Contents::found(paths, manifest.as_ref(), Instant::now()));
+        self.contents = Some(BucketContents::from_listing(
+            paths,
+            manifest.as_ref(),
+            Instant::now(),
+        ));
         Ok(())
     }
 
     async fn update(&mut self) -> Result<(), MirrorError> {
         let is_first = self.contents.is_none();
         if is_first {
-            self.look().await?;
+            self.load_contents().await?;
         }
-        let began = Instant::now();
+        let started = Instant::now();
         let engine = self.engine.clone();
-        let looked = tokio::task::spawn_blocking(move || engine.files_now(None));
-        let stopped = |_| MirrorError::Stopped("listing the node's files failed");
-        let backup = Arc::new(looked.await.map_err(stopped)??);
-        self.looked = began.elapsed();
+        let scan_task = tokio::task::spawn_blocking(move || engine.backup_without_flush(None));
+        let task_failed = |_| MirrorError::TaskFailed("listing the node's files failed");
+        let backup = Arc::new(scan_task.await.map_err(task_failed)??);
+        self.scan_duration = started.elapsed();
         let Some(contents) = self.contents.as_mut() else {
             return Ok(());
         };
@@ -162,89 +171,94 @@ impl Mirror {
             0 => i64::MAX,
             after => backup.manifest.taken_ns.saturating_sub(after),
         };
-        let manifest = &contents.wanted(&backup.manifest, before);
+        let manifest = &contents.select_for_upload(&backup.manifest, before);
         let digest = digest(manifest);
         if is_first {
             // Abort uploads that were in progress when this node stopped and whose files were compacted or deleted
             // since.
-            let wanted: HashSet<String> = manifest.files().map(|file| key_of(&file.path)).collect();
-            let is_wanted = |key: &str| wanted.contains(key);
-            self.bucket.give_up_others(FILES, &is_wanted).await?;
+            let needed_keys: HashSet<String> = manifest
+                .files()
+                .map(|file| object_key(&file.path))
+                .collect();
+            let is_needed = |key: &str| needed_keys.contains(key);
+            self.bucket
+                .abort_stale_uploads(FILES_PREFIX, &is_needed)
+                .await?;
         }
-        send_files(&self.bucket, &backup, manifest, contents).await?;
-        if self.told != Some(digest) {
+        upload_files(&self.bucket, &backup, manifest, contents).await?;
+        if self.manifest_hash != Some(digest) {
             // Another node may have been restored from these files in the meantime.
             self.claim().await?;
-            let packed = pack(manifest).map_err(|error| MirrorError::Damaged {
-                place: MANIFEST.to_string(),
+            let encoded = encode_manifest(manifest).map_err(|error| MirrorError::Corrupt {
+                location: MANIFEST_KEY.to_string(),
                 message: error.to_string(),
             })?;
-            self.bucket.put(MANIFEST, packed).await?;
-            self.told = Some(digest);
+            self.bucket.put(MANIFEST_KEY, encoded).await?;
+            self.manifest_hash = Some(digest);
         }
         let Some(contents) = self.contents.as_mut() else {
             return Ok(());
         };
-        contents.settle(manifest, Instant::now());
-        for path in contents.due(Instant::now(), self.delete_after) {
-            self.bucket.delete(&key_of(&path)).await?;
-            contents.forget(&path);
+        contents.record_manifest(manifest, Instant::now());
+        for path in contents.due_for_deletion(Instant::now(), self.delete_after) {
+            self.bucket.delete(&object_key(&path)).await?;
+            contents.record_deleted(&path);
         }
         // The backup keeps all its files on disk.
         drop(backup);
         let bytes: u64 = manifest.files().map(|file| file.bytes).sum();
         if bytes > self.cache_bytes_max {
             let (engine, max) = (self.engine.clone(), self.cache_bytes_max);
-            let there = contents.paths();
-            let kept = tokio::task::spawn_blocking(move || {
-                engine.keep_local(max, &|file| there.contains(&file.path))
+            let mirrored_paths = contents.paths();
+            let eviction = tokio::task::spawn_blocking(move || {
+                engine.evict_local_files(max, &|file| mirrored_paths.contains(&file.path))
             });
-            let stopped = |_| MirrorError::Stopped("evicting local files failed");
-            kept.await.map_err(stopped)??;
+            let task_failed = |_| MirrorError::TaskFailed("evicting local files failed");
+            eviction.await.map_err(task_failed)??;
         }
         Ok(())
     }
 }
 
 /// Uploads the missing files, several at a time.
-async fn send_files(
+async fn upload_files(
     bucket: &Bucket,
     backup: &Arc<Backup>,
     manifest: &Manifest,
-    contents: &mut Contents,
+    contents: &mut BucketContents,
 ) -> Result<(), MirrorError> {
     let missing = contents.missing(manifest);
     let mut waiting = (missing.len(), missing.iter().map(|file| file.bytes).sum());
-    let show = |(files, bytes): (usize, u64)| {
+    let set_gauges = |(files, bytes): (usize, u64)| {
         gauge!(FILES_WAITING).set(files as f64);
         gauge!(BYTES_WAITING).set(bytes as f64);
     };
-    show(waiting);
-    for files in missing.chunks(TRANSFERS) {
+    set_gauges(waiting);
+    for files in missing.chunks(CONCURRENT_UPLOADS) {
         let mut transfers = JoinSet::new();
         for file in files {
-            contents.begin(file);
-            transfers.spawn(send_file(bucket.clone(), backup.clone(), file.clone()));
+            contents.record_upload_started(file);
+            transfers.spawn(upload_file(bucket.clone(), backup.clone(), file.clone()));
         }
-        while let Some(sent) = transfers.join_next().await {
-            let stopped = |_| MirrorError::Stopped("uploading a file failed");
-            let file = sent.map_err(stopped)??;
-            contents.add(&file);
+        while let Some(result) = transfers.join_next().await {
+            let task_failed = |_| MirrorError::TaskFailed("uploading a file failed");
+            let file = result.map_err(task_failed)??;
+            contents.record_uploaded(&file);
             waiting = (waiting.0 - 1, waiting.1 - file.bytes);
-            show(waiting);
+            set_gauges(waiting);
         }
     }
     Ok(())
 }
 
-async fn send_file(
+async fn upload_file(
     bucket: Bucket,
     backup: Arc<Backup>,
     file: FileEntry,
 ) -> Result<FileEntry, MirrorError> {
-    let place = backup.place(&file);
+    let local_path = backup.local_path(&file);
     bucket
-        .put_file(&key_of(&file.path), &place, file.bytes)
+        .put_file(&object_key(&file.path), &local_path, file.bytes)
         .await?;
     counter!(BYTES_SENT).increment(file.bytes);
     Ok(file)
@@ -253,7 +267,7 @@ async fn send_file(
 /// Hashes the parts of a manifest that matter for a restore. This excludes the time of the manifest and the last runs
 /// of continuous queries, which change constantly.
 fn digest(manifest: &Manifest) -> u64 {
-    let told = (
+    let hashed_parts = (
         &manifest.databases,
         &manifest.users,
         &manifest.tombstones,
@@ -261,14 +275,14 @@ fn digest(manifest: &Manifest) -> u64 {
     );
     let mut hasher = DefaultHasher::new();
     // These types always serialise.
-    hasher.write(&serde_json::to_vec(&told).unwrap_or_default());
+    hasher.write(&serde_json::to_vec(&hashed_parts).unwrap_or_default());
     hasher.finish()
 }
 
-impl Worker for Mirror {
+impl Worker for MirrorWorker {
     const NAME: &'static str = "bucket";
 
-    async fn work(&mut self) {
+    async fn run_once(&mut self) {
         match self.update().await {
             Ok(()) => self.status.set(None),
             Err(error) => {
@@ -278,17 +292,17 @@ impl Worker for Mirror {
         }
     }
 
-    async fn rest(&mut self) {
-        let (began, has_failed) = (Instant::now(), self.status.trouble().is_some());
+    async fn wait_until_due(&mut self) {
+        let (started, has_failed) = (Instant::now(), self.status.last_error().is_some());
         loop {
             // The disk may fill up during the delay.
             let is_disk_full = self.engine.disk_full().is_some();
-            let rest = rest_after(self.looked, has_failed, is_disk_full);
-            let left = rest.saturating_sub(began.elapsed());
-            if left.is_zero() {
+            let interval = poll_interval(self.scan_duration, has_failed, is_disk_full);
+            let remaining = interval.saturating_sub(started.elapsed());
+            if remaining.is_zero() {
                 return;
             }
-            tokio::time::sleep(left.min(REST)).await;
+            tokio::time::sleep(remaining.min(POLL_INTERVAL_MIN)).await;
         }
     }
 }
@@ -298,11 +312,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_disk_does_not_wait_for_a_rest_of_a_minute() {
-        let looked = Duration::from_secs(2);
-        assert_eq!(rest_after(looked, false, false), REST_MAX);
-        assert_eq!(rest_after(looked, false, true), looked);
-        assert_eq!(rest_after(Duration::ZERO, false, true), REST);
-        assert_eq!(rest_after(looked, true, true), PAUSE);
+    fn full_disk_shortens_poll_interval() {
+        let scan_duration = Duration::from_secs(2);
+        assert_eq!(
+            poll_interval(scan_duration, false, false),
+            POLL_INTERVAL_MAX
+        );
+        assert_eq!(poll_interval(scan_duration, false, true), scan_duration);
+        assert_eq!(
+            poll_interval(Duration::ZERO, false, true),
+            POLL_INTERVAL_MIN
+        );
+        assert_eq!(poll_interval(scan_duration, true, true), RETRY_DELAY);
     }
 }

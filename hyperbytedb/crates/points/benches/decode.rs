@@ -11,20 +11,20 @@ const FIELDS: usize = 10;
 
 /// The type of the fields.
 #[derive(Debug, Clone, Copy)]
-enum Kind {
+enum FieldKind {
     Integers,
     Floats,
     Strings,
 }
 
-const KINDS: [Kind; 3] = [Kind::Integers, Kind::Floats, Kind::Strings];
+const KINDS: [FieldKind; 3] = [FieldKind::Integers, FieldKind::Floats, FieldKind::Strings];
 
 fn main() {
     divan::main();
 }
 
 #[divan::bench(args = KINDS)]
-fn line_protocol(bencher: Bencher, kind: Kind) {
+fn line_protocol(bencher: Bencher, kind: FieldKind) {
     let body = body(kind);
     let options = DecodeOptions::default();
     bencher
@@ -34,7 +34,7 @@ fn line_protocol(bencher: Bencher, kind: Kind) {
 }
 
 #[divan::bench(args = KINDS)]
-fn log_encode(bencher: Bencher, kind: Kind) {
+fn wal_encode(bencher: Bencher, kind: FieldKind) {
     let batch = decode(&body(kind), &DecodeOptions::default()).batch;
     bencher
         .counter(ItemsCount::new(LINES))
@@ -42,7 +42,7 @@ fn log_encode(bencher: Bencher, kind: Kind) {
 }
 
 #[divan::bench(args = KINDS)]
-fn log_decode(bencher: Bencher, kind: Kind) {
+fn wal_decode(bencher: Bencher, kind: FieldKind) {
     let bytes = decode(&body(kind), &DecodeOptions::default())
         .batch
         .encode();
@@ -52,22 +52,24 @@ fn log_decode(bencher: Bencher, kind: Kind) {
 }
 
 /// Deterministic lines in the style of the TSBS devops workload.
-fn body(kind: Kind) -> Vec<u8> {
+fn body(kind: FieldKind) -> Vec<u8> {
     let mut body = String::new();
-    let mut random = 1_u64;
+    let mut rng_state = 1_u64;
     for line in 0..LINES {
         let host = line % HOSTS;
         let time = 1_704_067_200_000_000_000 + (line / HOSTS) * 10_000_000_000;
         let mut fields = Vec::new();
         for field in 0..FIELDS {
-            random = random
+            rng_state = rng_state
                 .wrapping_mul(6_364_136_223_846_793_005)
                 .wrapping_add(1);
-            let value = random >> 33;
+            let value = rng_state >> 33;
             fields.push(match kind {
-                Kind::Integers => format!("usage_{field}={}i", value % 101),
-                Kind::Floats => format!("usage_{field}={}", value as f64 / 1e6),
-                Kind::Strings => format!("usage_{field}=\"state {}, \\\"ok\\\"\"", value % 101),
+                FieldKind::Integers => format!("usage_{field}={}i", value % 101),
+                FieldKind::Floats => format!("usage_{field}={}", value as f64 / 1e6),
+                FieldKind::Strings => {
+                    format!("usage_{field}=\"state {}, \\\"ok\\\"\"", value % 101)
+                }
             });
         }
         body += &format!(

@@ -16,7 +16,7 @@ pub struct Table {
     /// The distinct tag sets of the rows.
     pub series: Vec<TagSet>,
     /// For each row, its index in `series`.
-    pub series_of_row: Vec<u32>,
+    pub series_indexes: Vec<u32>,
     /// Nanoseconds since 1970, each row's point in time.
     pub times: Vec<i64>,
     /// One column for each (name, type) that occurs.
@@ -77,8 +77,10 @@ impl FieldType {
 
     /// The type that prints as `name`.
     #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|own| own.to_string() == name)
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL
+            .into_iter()
+            .find(|field_type| field_type.to_string() == name)
     }
 }
 
@@ -112,9 +114,9 @@ impl TagSet {
     /// The value of the tag `key`, if the set has it.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.0
-            .binary_search_by(|(own, _)| own.as_str().cmp(key))
+            .binary_search_by(|(tag_key, _)| tag_key.as_str().cmp(key))
             .ok()
-            .map(|at| self.0[at].1.as_str())
+            .map(|index| self.0[index].1.as_str())
     }
 }
 

@@ -12,7 +12,7 @@ pub const WEEK_NS: i64 = 7 * DAY_NS;
 /// The number of days from March 1 of the year 0 to 1970-01-01.
 const DAYS_BEFORE_1970: i64 = 719_468;
 /// The number of days in an era of 400 years, after which leap days repeat.
-const DAYS_OF_ERA: i64 = 146_097;
+const DAYS_PER_ERA: i64 = 146_097;
 
 /// Formats nanoseconds since 1970 as RFC 3339 in UTC, with 0, 3, 6 or 9 decimals.
 #[must_use]
@@ -23,10 +23,10 @@ pub fn rfc3339(time: i64) -> String {
 /// The year, month (from 1) and day (from 1) of a number of days since 1970-01-01. The calculation uses eras that begin
 /// on March 1, so that leap days come last.
 #[must_use]
-pub fn date_of_day(days: i64) -> (i64, u64, u64) {
+pub fn date_from_days(days: i64) -> (i64, u64, u64) {
     let shifted = days + DAYS_BEFORE_1970;
-    let era = shifted.div_euclid(DAYS_OF_ERA);
-    let day_of_era = shifted.rem_euclid(DAYS_OF_ERA);
+    let era = shifted.div_euclid(DAYS_PER_ERA);
+    let day_of_era = shifted.rem_euclid(DAYS_PER_ERA);
     let year_of_era =
         (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
@@ -43,20 +43,23 @@ pub fn date_of_day(days: i64) -> (i64, u64, u64) {
 
 /// The number of months from January 1970 to the month of a number of days since 1970-01-01.
 #[must_use]
-pub fn month_of_day(days: i64) -> i64 {
-    let (year, month, _) = date_of_day(days);
+pub fn month_from_days(days: i64) -> i64 {
+    let (year, month, _) = date_from_days(days);
     (year - 1970) * 12 + month.cast_signed() - 1
 }
 
 /// The number of days from 1970-01-01 to the first day of a month, which is counted from January 1970.
 #[must_use]
 pub fn first_day_of_month(month: i64) -> i64 {
-    let from_march = month - 2;
-    let (year, month) = (from_march.div_euclid(12) + 1970, from_march.rem_euclid(12));
+    let months_from_march = month - 2;
+    let (year, month) = (
+        months_from_march.div_euclid(12) + 1970,
+        months_from_march.rem_euclid(12),
+    );
     let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
     let day_of_era =
         365 * year_of_era + year_of_era / 4 - year_of_era / 100 + (153 * month + 2) / 5;
-    era * DAYS_OF_ERA + day_of_era - DAYS_BEFORE_1970
+    era * DAYS_PER_ERA + day_of_era - DAYS_BEFORE_1970
 }
 
 #[cfg(test)]
@@ -64,45 +67,45 @@ mod tests {
     use super::*;
 
     #[test]
-    fn days_have_their_dates() {
-        assert_eq!(date_of_day(0), (1970, 1, 1));
-        assert_eq!(date_of_day(-1), (1969, 12, 31));
-        assert_eq!(date_of_day(19_782), (2024, 2, 29));
-        assert_eq!(date_of_day(-106_752), (1677, 9, 21));
-        assert_eq!(date_of_day(106_751), (2262, 4, 11));
+    fn date_from_days_matches_known_dates() {
+        assert_eq!(date_from_days(0), (1970, 1, 1));
+        assert_eq!(date_from_days(-1), (1969, 12, 31));
+        assert_eq!(date_from_days(19_782), (2024, 2, 29));
+        assert_eq!(date_from_days(-106_752), (1677, 9, 21));
+        assert_eq!(date_from_days(106_751), (2262, 4, 11));
     }
 
     #[test]
-    fn months_begin_on_their_first_day() {
+    fn first_day_of_month_round_trips() {
         for month in -3_500..3_500 {
             let first = first_day_of_month(month);
-            assert_eq!(date_of_day(first).2, 1);
-            assert_eq!(month_of_day(first), month);
-            assert_eq!(month_of_day(first - 1), month - 1);
+            assert_eq!(date_from_days(first).2, 1);
+            assert_eq!(month_from_days(first), month);
+            assert_eq!(month_from_days(first - 1), month - 1);
         }
         assert_eq!(first_day_of_month(0), 0);
     }
 
     /// Checks that every day follows the previous one over one era, which proves it for all.
     #[test]
-    fn every_day_follows_the_one_before() {
-        let mut before = date_of_day(-1);
-        for day in 0..=DAYS_OF_ERA {
-            let date = date_of_day(day);
-            let (year, month, of_month) = before;
-            let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
+    fn consecutive_days_yield_consecutive_dates() {
+        let mut previous = date_from_days(-1);
+        for day in 0..=DAYS_PER_ERA {
+            let date = date_from_days(day);
+            let (year, month, day_of_month) = previous;
+            let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
             let length = match month {
-                2 => 28 + u64::from(leap),
+                2 => 28 + u64::from(is_leap),
                 4 | 6 | 9 | 11 => 30,
                 _ => 31,
             };
-            let next = match (month, of_month) {
+            let next = match (month, day_of_month) {
                 (12, 31) => (year + 1, 1, 1),
                 (month, last) if last == length => (year, month + 1, 1),
-                (month, of_month) => (year, month, of_month + 1),
+                (month, day_of_month) => (year, month, day_of_month + 1),
             };
             assert_eq!(date, next);
-            before = date;
+            previous = date;
         }
     }
 }

@@ -45,9 +45,9 @@
 //! at most [`REPEAT_LIMIT`] bytes for each byte of the encoding before the mark. So a decoder's memory is limited to a
 //! multiple of the encoding's length, even for hostile input.
 
+mod byte_reader;
 mod integers;
 mod read;
-mod reader;
 mod write;
 
 #[cfg(test)]
@@ -57,9 +57,9 @@ use thiserror::Error;
 
 use crate::batch::Batch;
 use crate::varint::push_varint;
+use byte_reader::ByteReader;
 use integers::{put_integers, read_integers};
 use read::read_table;
-use reader::Reader;
 use write::put_table;
 
 const VERSION: u8 = 1;
@@ -76,19 +76,19 @@ pub enum CodecError {
     #[error("the batch is truncated")]
     Truncated,
     #[error("{0} trailing bytes after the batch")]
-    Trailing(usize),
+    TrailingBytes(usize),
     #[error("unsupported batch format version {0}")]
-    Version(u8),
-    #[error("the batch has an unknown {what} {found}")]
-    Unknown { what: &'static str, found: u8 },
+    UnsupportedVersion(u8),
+    #[error("the batch has an unknown {kind} {code}")]
+    UnknownCode { kind: &'static str, code: u8 },
     #[error("a number in the batch is out of range")]
-    Number,
+    NumberOutOfRange,
     #[error("a string in the batch is not valid UTF-8")]
-    Text,
+    InvalidUtf8,
     #[error("a row in the batch has an invalid series index")]
-    Series,
+    InvalidSeriesIndex,
     #[error("the batch repeats more tags than its length allows")]
-    Repeats,
+    TooManyRepeatedTags,
 }
 
 /// Encodes numbers in the smallest of the forms that a batch has for integers.
@@ -104,7 +104,7 @@ pub fn encode_numbers(numbers: &[u64]) -> Vec<u8> {
 /// # Errors
 /// When the bytes are not an encoding of `count` numbers.
 pub fn decode_numbers(bytes: &[u8], count: usize) -> Result<(Vec<u64>, &[u8]), CodecError> {
-    let mut reader = Reader::new(bytes);
+    let mut reader = ByteReader::new(bytes);
     let signed = read_integers(&mut reader, count)?;
     let numbers = signed.into_iter().map(i64::cast_unsigned);
     Ok((
@@ -117,7 +117,7 @@ impl Batch {
     /// Encodes the batch. Each column must have as many values as its table has rows; the values of absent rows are not
     /// kept.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(self.encoded_hint());
+        let mut out = Vec::with_capacity(self.estimated_encoded_len());
         out.push(VERSION);
         push_varint(&mut out, self.tables.len() as u64);
         for table in &self.tables {
@@ -128,10 +128,10 @@ impl Batch {
 
     /// Decodes a batch. Absent rows get the default value of their type.
     pub fn decode(bytes: &[u8]) -> Result<Batch, CodecError> {
-        let mut reader = Reader::new(bytes);
+        let mut reader = ByteReader::new(bytes);
         match reader.byte()? {
             VERSION => {}
-            other => return Err(CodecError::Version(other)),
+            other => return Err(CodecError::UnsupportedVersion(other)),
         }
         let mut tables = Vec::new();
         for _ in 0..reader.varint()? {
@@ -139,12 +139,12 @@ impl Batch {
         }
         match reader.remaining() {
             0 => Ok(Batch { tables }),
-            rest => Err(CodecError::Trailing(rest)),
+            remaining => Err(CodecError::TrailingBytes(remaining)),
         }
     }
 
     /// An estimate of the encoding's length, which avoids most reallocations.
-    fn encoded_hint(&self) -> usize {
+    fn estimated_encoded_len(&self) -> usize {
         let cells: usize = self
             .tables
             .iter()

@@ -33,8 +33,8 @@ use thiserror::Error;
 
 use crate::batch::Batch;
 use crate::line_protocol::Precision;
-pub use encode::Encoder;
-use reader::{Item, Reader};
+pub use encode::ColumnarEncoder;
+use reader::{MsgpackItem, MsgpackReader};
 pub use rows::decode_rows;
 
 /// The options for reading a body.
@@ -47,7 +47,7 @@ pub struct ColumnarOptions {
     /// The maximum number of rows in all tables.
     pub max_points: usize,
     /// Whether unsigned integers are stored as such; otherwise they are rejected.
-    pub unsigned: bool,
+    pub allow_unsigned: bool,
 }
 
 /// The reason why a body is rejected.
@@ -57,28 +57,28 @@ pub enum ColumnarError {
     #[error("more than {0} points")]
     TooManyPoints(usize),
     /// A description of the error, with its position.
-    #[error("unable to parse columnar msgpack: {place}{message}")]
-    Malformed { place: String, message: String },
+    #[error("unable to parse columnar msgpack: {path}{message}")]
+    Malformed { path: String, message: String },
 }
 
 impl ColumnarError {
     fn new(message: impl Into<String>) -> Self {
         ColumnarError::Malformed {
-            place: String::new(),
+            path: String::new(),
             message: message.into(),
         }
     }
 
     /// Adds the enclosing part to the position of the error.
-    fn within(self, outer: &str) -> Self {
+    fn with_context(self, outer: &str) -> Self {
         match self {
-            ColumnarError::Malformed { place, message } => {
-                let place = match place.as_str() {
+            ColumnarError::Malformed { path, message } => {
+                let path = match path.as_str() {
                     "" => format!("{outer}: "),
                     inner if inner.starts_with('[') => format!("{outer}{inner}"),
                     inner => format!("{outer}.{inner}"),
                 };
-                ColumnarError::Malformed { place, message }
+                ColumnarError::Malformed { path, message }
             }
             other => other,
         }
@@ -92,28 +92,31 @@ type Result<T> = std::result::Result<T, ColumnarError>;
 /// # Errors
 /// When the body is malformed or has too many rows; the whole body is then rejected.
 pub fn decode(body: &[u8], options: &ColumnarOptions) -> Result<Batch> {
-    let mut reader = Reader::new(body);
+    let mut reader = MsgpackReader::new(body);
     let mut batch = Batch::default();
     match reader.item()? {
-        Item::Map(length) => batch
-            .tables
-            .push(table::read(&mut reader, length, options)?),
-        Item::Array(length) => {
-            for at in 0..length {
-                let read = reader
-                    .map()
-                    .and_then(|length| table::read(&mut reader, length, options));
-                let table = read.map_err(|error| error.within(&format!("tables[{at}]")))?;
+        MsgpackItem::Map(length) => {
+            batch
+                .tables
+                .push(table::read_table(&mut reader, length, options)?)
+        }
+        MsgpackItem::Array(length) => {
+            for index in 0..length {
+                let result = reader
+                    .read_map_len()
+                    .and_then(|length| table::read_table(&mut reader, length, options));
+                let table =
+                    result.map_err(|error| error.with_context(&format!("tables[{index}]")))?;
                 batch.tables.push(table);
             }
         }
         other => return Err(other.unexpected("a map of columns")),
     }
-    match reader.rest() {
+    match reader.remaining() {
         0 => {}
-        rest => {
+        remaining => {
             return Err(ColumnarError::new(format!(
-                "{rest} trailing bytes after the body"
+                "{remaining} trailing bytes after the body"
             )));
         }
     }

@@ -24,7 +24,7 @@ impl ValueDigest {
 /// The hash of a value is the XXH3-128 of four little-endian numbers of 64 bits: the XXH3-64 of the series' key
 /// ([`encode_series_key`](crate::TagSet::encode_series_key)), the XXH3-64 of the field's name, a zero byte and its type,
 /// the time, and the value. The number for a string is its XXH3-64.
-pub fn visit_digests(table: &Table, hand_on: &mut dyn FnMut(usize, &FieldColumn, ValueDigest)) {
+pub fn visit_digests(table: &Table, visit: &mut dyn FnMut(usize, &FieldColumn, ValueDigest)) {
     let keys = table.series.iter();
     let keys = keys.map(|tags| XxHash3_64::oneshot(&tags.encode_series_key(&table.measurement)));
     let series: Vec<u64> = keys.collect();
@@ -32,28 +32,28 @@ pub fn visit_digests(table: &Table, hand_on: &mut dyn FnMut(usize, &FieldColumn,
         let name = format!("{}\0{}", field.name, field.field_type());
         let name = XxHash3_64::oneshot(name.as_bytes());
         let mut row = 0;
-        for of_series in table.series_of_row.chunk_by(|a, b| a == b) {
-            let at = of_series[0] as usize;
+        for series_run in table.series_indexes.chunk_by(|a, b| a == b) {
+            let series_index = series_run[0] as usize;
             let mut digest = ValueDigest::default();
-            for row in row..row + of_series.len() {
+            for row in row..row + series_run.len() {
                 if field.is_present(row) {
                     let time = table.times[row].cast_unsigned();
-                    let value = bits_of(&field.values, row);
+                    let value = value_bits(&field.values, row);
                     digest.add(ValueDigest {
                         values: 1,
-                        sum: hash([series[at], name, time, value]),
+                        sum: hash([series[series_index], name, time, value]),
                     });
                 }
             }
-            row += of_series.len();
+            row += series_run.len();
             if digest.values > 0 {
-                hand_on(at, field, digest);
+                visit(series_index, field, digest);
             }
         }
     }
 }
 
-fn bits_of(values: &Values, row: usize) -> u64 {
+fn value_bits(values: &Values, row: usize) -> u64 {
     match values {
         Values::Float(values) => values[row].to_bits(),
         Values::Integer(values) => values[row].cast_unsigned(),
@@ -65,8 +65,8 @@ fn bits_of(values: &Values, row: usize) -> u64 {
 
 fn hash(parts: [u64; 4]) -> u128 {
     let mut bytes = [0; 32];
-    for (place, part) in bytes.chunks_exact_mut(8).zip(parts) {
-        place.copy_from_slice(&part.to_le_bytes());
+    for (slot, part) in bytes.chunks_exact_mut(8).zip(parts) {
+        slot.copy_from_slice(&part.to_le_bytes());
     }
     XxHash3_128::oneshot(&bytes)
 }
@@ -86,12 +86,12 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_points_does_not_count_but_each_value_does() {
+    fn digest_ignores_order_but_detects_changes() {
         let lines = "m,t=a f=1,s=\"x\" 1\nm,t=b f=1 1\nn f=1 2";
-        let all = digest(lines);
-        assert_eq!(all.values, 4);
+        let expected = digest(lines);
+        assert_eq!(expected.values, 4);
         assert_eq!(
-            all,
+            expected,
             digest("n f=1 2\nm,t=b f=1 1\nm,t=a s=\"x\" 1\nm,t=a f=1 1")
         );
         for other in [
@@ -102,7 +102,7 @@ mod tests {
             "m,t=a f=1,s=\"x\" 1\nm,t=b f=1 1\nk f=1 2",
             "m,t=a f=1,s=\"x\" 1\nm,t=b g=1 1\nn f=1 2",
         ] {
-            assert_ne!(all, digest(other), "{other}");
+            assert_ne!(expected, digest(other), "{other}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 /// Formats a duration of whole or fractional seconds like Go: `168h0m0s`.
 #[must_use]
-pub fn go_duration(nanos: i64) -> String {
+pub fn format_go_duration(nanos: i64) -> String {
     if nanos == 0 {
         return "0s".to_owned();
     }
@@ -27,15 +27,15 @@ pub fn go_duration(nanos: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::go_duration;
+    use super::format_go_duration;
 
     #[test]
-    fn durations_print_as_go_does() {
-        assert_eq!(go_duration(0), "0s");
-        assert_eq!(go_duration(604_800_000_000_000), "168h0m0s");
-        assert_eq!(go_duration(5_400_000_000_000), "1h30m0s");
-        assert_eq!(go_duration(90_000_000_000), "1m30s");
-        assert_eq!(go_duration(1_500_000_000), "1.5s");
-        assert_eq!(go_duration(20_000_000), "20ms");
+    fn durations_format_like_go() {
+        assert_eq!(format_go_duration(0), "0s");
+        assert_eq!(format_go_duration(604_800_000_000_000), "168h0m0s");
+        assert_eq!(format_go_duration(5_400_000_000_000), "1h30m0s");
+        assert_eq!(format_go_duration(90_000_000_000), "1m30s");
+        assert_eq!(format_go_duration(1_500_000_000), "1.5s");
+        assert_eq!(format_go_duration(20_000_000), "20ms");
     }
 }

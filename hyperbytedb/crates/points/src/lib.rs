@@ -9,14 +9,14 @@ pub mod batch;
 pub mod calendar;
 pub mod codec;
 pub mod columnar;
-mod cut;
 pub mod digest;
 pub mod duration;
 pub mod line_protocol;
 pub mod series_key;
+mod split;
 pub mod varint;
 
 pub use batch::{Batch, FieldColumn, FieldType, Strings, Table, TagSet, Values};
 pub use codec::CodecError;
-pub use line_protocol::{DecodeOptions, Decoded, LineError, Precision, Reason, decode};
+pub use line_protocol::{DecodeOptions, DecodeResult, LineError, LineErrorKind, Precision, decode};
 pub use series_key::series_key;

@@ -25,10 +25,10 @@ mod time;
 mod tests;
 
 pub use decode::{
-    Aliases, DecodeOptions, Decoded, Dropped, MAX_ERRORS, decode, decode_with_aliases,
+    Aliases, DecodeOptions, DecodeResult, DroppedPoints, MAX_ERRORS, decode, decode_with_aliases,
 };
-pub use error::{LineError, Reason};
-pub use line::is_whole;
+pub use error::{LineError, LineErrorKind};
+pub use line::is_complete_line;
 pub use precision::{InvalidPrecision, Precision};
 pub use print::{FieldValue, PrintError, write_line};
 

@@ -23,7 +23,7 @@ impl TagSet {
     pub fn encode_series_key(&self, measurement: &str) -> Vec<u8> {
         let length = measurement.len() + self.text_length() + 8 * self.0.len() + 4;
         let mut key = Vec::with_capacity(length);
-        push_counted(&mut key, measurement);
+        push_length_prefixed(&mut key, measurement);
         self.push_key(&mut key);
         key
     }
@@ -32,8 +32,8 @@ impl TagSet {
     pub fn decode_key(mut key: &[u8]) -> Option<TagSet> {
         let mut tags = Vec::new();
         while !key.is_empty() {
-            let name = take_counted(&mut key)?;
-            let value = take_counted(&mut key)?;
+            let name = take_length_prefixed(&mut key)?;
+            let value = take_length_prefixed(&mut key)?;
             tags.push((name.to_owned(), value.to_owned()));
         }
         Some(TagSet(tags))
@@ -41,8 +41,8 @@ impl TagSet {
 
     fn push_key(&self, key: &mut Vec<u8>) {
         for (name, value) in &self.0 {
-            push_counted(key, name);
-            push_counted(key, value);
+            push_length_prefixed(key, name);
+            push_length_prefixed(key, value);
         }
     }
 
@@ -73,29 +73,30 @@ pub fn series_key<T: AsRef<str>>(measurement: &str, tags: &[(T, T)]) -> String {
 
 fn push_escaped(out: &mut String, text: &str, escaped: &[char]) {
     // Nearly all texts contain none of these characters, which this finds without a branch per byte.
-    let is_any = |any: bool, byte: u8| any | matches!(byte, b',' | b' ' | b'=');
-    if !text.bytes().fold(false, is_any) {
+    let has_special =
+        |seen_special: bool, byte: u8| seen_special | matches!(byte, b',' | b' ' | b'=');
+    if !text.bytes().fold(false, has_special) {
         out.push_str(text);
         return;
     }
     for part in text.split_inclusive(escaped) {
-        let plain = part.trim_end_matches(escaped);
-        out.push_str(plain);
-        if plain.len() < part.len() {
+        let unescaped = part.trim_end_matches(escaped);
+        out.push_str(unescaped);
+        if unescaped.len() < part.len() {
             out.push('\\');
-            out.push_str(&part[plain.len()..]);
+            out.push_str(&part[unescaped.len()..]);
         }
     }
 }
 
-fn push_counted(out: &mut Vec<u8>, text: &str) {
+fn push_length_prefixed(out: &mut Vec<u8>, text: &str) {
     // Only a body of 4 GiB could contain a text of that length.
     debug_assert!(u32::try_from(text.len()).is_ok());
     out.extend_from_slice(&(text.len() as u32).to_be_bytes());
     out.extend_from_slice(text.as_bytes());
 }
 
-fn take_counted<'a>(key: &mut &'a [u8]) -> Option<&'a str> {
+fn take_length_prefixed<'a>(key: &mut &'a [u8]) -> Option<&'a str> {
     let (length, rest) = key.split_first_chunk::<4>()?;
     let (text, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
     *key = rest;
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_different_tag_sets_differ() {
+    fn distinct_tag_sets_have_distinct_keys() {
         let sets = [
             tags(&[]),
             tags(&[("a", "b")]),
@@ -130,8 +131,8 @@ mod tests {
             tags(&[("ab", "cd")]),
             tags(&[("a", "b\0\0\0\x01c\0\0\0\x01d")]),
         ];
-        for (at, set) in sets.iter().enumerate() {
-            for other in &sets[at + 1..] {
+        for (index, set) in sets.iter().enumerate() {
+            for other in &sets[index + 1..] {
                 assert_ne!(set.encode_key(), other.encode_key());
             }
             assert_eq!(TagSet::decode_key(&set.encode_key()).as_ref(), Some(set));
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_keys_are_no_keys() {
+    fn truncated_key_fails_to_decode() {
         let key = tags(&[("host", "a")]).encode_key();
         for end in 1..key.len() {
             assert_eq!(

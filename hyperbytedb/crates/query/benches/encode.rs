@@ -9,7 +9,7 @@ use divan::counter::{BytesCount, ItemsCount};
 use query::encode::csv::CsvEncoder;
 use query::encode::json::JsonEncoder;
 use query::encode::msgpack::MsgpackEncoder;
-use query::encode::{Encode, Epoch, Options};
+use query::encode::{Encode, EncodeOptions, Epoch};
 use query::expression::column::Column;
 use query::output::{SeriesChunk, SeriesKey};
 
@@ -37,36 +37,36 @@ fn msgpack(bencher: Bencher, epoch: Epoch) {
     measure(bencher, || Box::new(MsgpackEncoder::new(options(epoch))));
 }
 
-fn options(epoch: Epoch) -> Options {
-    Options {
+fn options(epoch: Epoch) -> EncodeOptions {
+    EncodeOptions {
         epoch,
-        ..Options::default()
+        ..EncodeOptions::default()
     }
 }
 
 fn measure(bencher: Bencher, encoder: impl Fn() -> Box<dyn Encode> + Sync) {
-    let chunk = chunk();
-    let bytes = encoded(encoder(), &chunk).len();
+    let chunk = sample_chunk();
+    let bytes = encode_statement(encoder(), &chunk).len();
     bencher
         .counter(ItemsCount::new(ROWS))
         .counter(BytesCount::new(bytes))
-        .bench(|| encoded(encoder(), &chunk));
+        .bench(|| encode_statement(encoder(), &chunk));
 }
 
 /// Encodes a statement with one series.
-fn encoded(mut encoder: Box<dyn Encode>, chunk: &SeriesChunk) -> Vec<u8> {
+fn encode_statement(mut encoder: Box<dyn Encode>, chunk: &SeriesChunk) -> Vec<u8> {
     let mut out = Vec::new();
     encoder.begin_statement(0, None, &[], &mut out);
-    encoder.chunk(chunk, &mut out);
+    encoder.write_chunk(chunk, &mut out);
     encoder.end_statement(None, &mut out);
     encoder.finish(&mut out);
     out
 }
 
 /// Rows with an integer, two floats (one with nulls) and text.
-fn chunk() -> SeriesChunk {
+fn sample_chunk() -> SeriesChunk {
     let rows = 0..ROWS;
-    let of_row = |row: usize| row as f64 * 0.37;
+    let row_value = |row: usize| row as f64 * 0.37;
     SeriesChunk {
         key: Arc::new(SeriesKey {
             name: "cpu".into(),
@@ -85,10 +85,10 @@ fn chunk() -> SeriesChunk {
             Column::Integer(Int64Array::from_iter_values(
                 rows.clone().map(|row| row as i64),
             )),
-            Column::Float(Float64Array::from_iter_values(rows.clone().map(of_row))),
+            Column::Float(Float64Array::from_iter_values(rows.clone().map(row_value))),
             Column::Float(
                 rows.clone()
-                    .map(|row| (row % 3 > 0).then(|| of_row(row).sqrt()))
+                    .map(|row| (row % 3 > 0).then(|| row_value(row).sqrt()))
                     .collect(),
             ),
             Column::String(StringArray::from_iter_values(rows.map(|row| {

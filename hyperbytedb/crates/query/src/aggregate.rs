@@ -2,8 +2,8 @@
 
 mod collect;
 mod element;
-mod pick;
 mod reduce;
+mod selector;
 mod top;
 
 use std::ops::Range;
@@ -11,17 +11,17 @@ use std::ops::Range;
 use influxql::ast::DataType;
 
 use crate::blocks::Block;
-use crate::blocks::Series;
-use crate::budget::Budget;
+use crate::blocks::GroupSeries;
 use crate::error::QueryError;
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
+use crate::memory_budget::MemoryBudget;
 use crate::scan::Percent;
-use crate::window::Buckets;
+use crate::window::TimeBuckets;
 
 /// A function that reduces the rows of a bucket.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Function {
+pub enum ReduceFunction {
     Count,
     Sum,
     Mean,
@@ -41,35 +41,35 @@ pub enum Function {
     Top {
         n: usize,
         bottom: bool,
-        by: Option<Vec<usize>>,
+        by_columns: Option<Vec<usize>>,
     },
     Sample(usize),
     /// No reduction: returns every row.
     Rows,
 }
 
-impl Function {
+impl ReduceFunction {
     /// The function's name in InfluxDB's error messages.
     fn name(&self) -> &'static str {
         match self {
-            Function::Count => "count",
-            Function::Sum => "sum",
-            Function::Mean => "mean",
-            Function::Min => "min",
-            Function::Max => "max",
-            Function::First => "first",
-            Function::Last => "last",
-            Function::Spread => "spread",
-            Function::Median => "median",
-            Function::Mode => "mode",
-            Function::Stddev => "stddev",
-            Function::Percentile(_) => "percentile",
-            Function::Distinct => "distinct",
-            Function::CountDistinct => "count",
-            Function::Top { bottom: false, .. } => "top",
-            Function::Top { bottom: true, .. } => "bottom",
-            Function::Sample(_) => "sample",
-            Function::Rows => "rows",
+            ReduceFunction::Count => "count",
+            ReduceFunction::Sum => "sum",
+            ReduceFunction::Mean => "mean",
+            ReduceFunction::Min => "min",
+            ReduceFunction::Max => "max",
+            ReduceFunction::First => "first",
+            ReduceFunction::Last => "last",
+            ReduceFunction::Spread => "spread",
+            ReduceFunction::Median => "median",
+            ReduceFunction::Mode => "mode",
+            ReduceFunction::Stddev => "stddev",
+            ReduceFunction::Percentile(_) => "percentile",
+            ReduceFunction::Distinct => "distinct",
+            ReduceFunction::CountDistinct => "count",
+            ReduceFunction::Top { bottom: false, .. } => "top",
+            ReduceFunction::Top { bottom: true, .. } => "bottom",
+            ReduceFunction::Sample(_) => "sample",
+            ReduceFunction::Rows => "rows",
         }
     }
 
@@ -78,42 +78,42 @@ impl Function {
     /// # Errors
     /// [`QueryError::Invalid`] with InfluxDB's message if it does not.
     pub fn check_type(&self, data_type: Option<DataType>) -> Result<(), QueryError> {
-        let refused = match data_type {
+        let is_unsupported = match data_type {
             Some(DataType::String) => !matches!(
                 self,
-                Function::Count
-                    | Function::First
-                    | Function::Last
-                    | Function::Mode
-                    | Function::Distinct
-                    | Function::CountDistinct
-                    | Function::Sample(_)
-                    | Function::Rows
+                ReduceFunction::Count
+                    | ReduceFunction::First
+                    | ReduceFunction::Last
+                    | ReduceFunction::Mode
+                    | ReduceFunction::Distinct
+                    | ReduceFunction::CountDistinct
+                    | ReduceFunction::Sample(_)
+                    | ReduceFunction::Rows
             ),
             Some(DataType::Boolean) => !matches!(
                 self,
-                Function::Count
-                    | Function::First
-                    | Function::Last
-                    | Function::Min
-                    | Function::Max
-                    | Function::Mode
-                    | Function::Distinct
-                    | Function::CountDistinct
-                    | Function::Sample(_)
-                    | Function::Rows
+                ReduceFunction::Count
+                    | ReduceFunction::First
+                    | ReduceFunction::Last
+                    | ReduceFunction::Min
+                    | ReduceFunction::Max
+                    | ReduceFunction::Mode
+                    | ReduceFunction::Distinct
+                    | ReduceFunction::CountDistinct
+                    | ReduceFunction::Sample(_)
+                    | ReduceFunction::Rows
             ),
             _ => false,
         };
-        if refused {
-            return Err(unsupported(self.name(), data_type));
+        if is_unsupported {
+            return Err(unsupported_type_error(self.name(), data_type));
         }
         Ok(())
     }
 }
 
 /// The error of a function that does not support a type.
-pub fn unsupported(function: &str, data_type: Option<DataType>) -> QueryError {
+pub fn unsupported_type_error(function: &str, data_type: Option<DataType>) -> QueryError {
     let kind = match data_type {
         Some(DataType::Boolean) => "boolean",
         Some(DataType::Integer) => "integer",
@@ -127,7 +127,7 @@ pub fn unsupported(function: &str, data_type: Option<DataType>) -> QueryError {
 }
 
 /// Rows that all have a value.
-pub(crate) struct Rows<'a> {
+pub(crate) struct ReducerInput<'a> {
     pub times: &'a [i64],
     pub values: &'a Column,
     pub aux: &'a [Column],
@@ -136,7 +136,7 @@ pub(crate) struct Rows<'a> {
 /// Reduces rows, one bucket after another.
 pub(crate) trait Reducer: Send {
     /// Adds rows to the current bucket.
-    fn push(&mut self, rows: &Rows<'_>, range: Range<usize>) -> Result<(), QueryError>;
+    fn push(&mut self, rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError>;
     /// Writes the bucket's values to `out` and resets the state for the next bucket.
     fn finish(&mut self, start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError>;
 }
@@ -161,13 +161,13 @@ impl SeriesBuilder {
     pub(crate) fn push(&mut self, time: i64, value: &Value, aux: &[Value]) {
         self.times.push(time);
         self.values.push(value);
-        for (place, builder) in self.aux.iter_mut().enumerate() {
-            builder.push(aux.get(place).unwrap_or(&Value::Null));
+        for (index, builder) in self.aux.iter_mut().enumerate() {
+            builder.push(aux.get(index).unwrap_or(&Value::Null));
         }
     }
 
-    fn finish(self) -> Series {
-        Series {
+    fn finish(self) -> GroupSeries {
+        GroupSeries {
             times: self.times,
             values: self.values.finish(),
             aux: self.aux.into_iter().map(ColumnBuilder::finish).collect(),
@@ -178,14 +178,14 @@ impl SeriesBuilder {
 /// Reduces the rows of one group, bucket by bucket.
 pub(crate) struct GroupReducer {
     reducer: Box<dyn Reducer>,
-    buckets: Buckets,
+    buckets: TimeBuckets,
     out: SeriesBuilder,
     /// Start and end of the current bucket.
     current: Option<(i64, i64)>,
     /// Indices of the value and of the companions among a block's columns.
     value: usize,
     aux: Vec<usize>,
-    ending: Ending,
+    end_state: EndOfOutput,
 }
 
 /// Determines when the output of a statement's only function ends before its rows do.
@@ -193,14 +193,14 @@ pub(crate) struct GroupReducer {
 /// `percentile()` may return no value for a bucket with rows. InfluxDB treats that as the end of the data, emits the
 /// rows it has, and then reads on once more.
 #[derive(Debug, Clone, Default)]
-pub(crate) enum Ending {
+pub(crate) enum EndOfOutput {
     /// Never: with several functions, the output continues as long as any of them has values.
     #[default]
     Never,
     /// At a bucket without a value, unless the bucket before it had one.
     AfterRows { pending: bool },
-    /// `fill()` is in effect, see [`Filling`].
-    Filled(Filling),
+    /// `fill()` is in effect, see [`FillState`].
+    Filled(FillState),
     /// The output has ended.
     Ended,
 }
@@ -210,23 +210,23 @@ pub(crate) enum Ending {
 /// while the group still has buckets to create. After the last one, InfluxDB emits the rows it has and reads on once
 /// more.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Filling {
+pub(crate) struct FillState {
     /// `fill(linear)` reads a second time, to find the value to interpolate to.
     linear: bool,
-    begun: bool,
+    started: bool,
     /// Some rows were not emitted yet.
-    holds_rows: bool,
+    has_pending_rows: bool,
     /// The number of buckets of the group that were not created yet.
-    left: u64,
+    remaining_buckets: u64,
     /// The second read is pending.
-    looks_again: bool,
+    second_read_pending: bool,
     /// The group has had a value.
-    in_group: bool,
+    group_has_value: bool,
     /// The second read found an empty bucket, so the bucket just created keeps no value.
-    is_lost: bool,
+    is_bucket_lost: bool,
 }
 
-impl Filling {
+impl FillState {
     pub fn new(linear: bool) -> Self {
         Self {
             linear,
@@ -234,92 +234,102 @@ impl Filling {
         }
     }
 
-    /// Handles a bucket with a value; `left` buckets of its group follow it.
-    fn value(&mut self, left: u64) {
-        (self.begun, self.holds_rows, self.looks_again) = (true, true, false);
-        self.in_group = true;
-        self.left = left;
+    /// Handles a bucket with a value; `remaining_buckets` buckets of its group follow it.
+    fn on_value(&mut self, remaining_buckets: u64) {
+        (
+            self.started,
+            self.has_pending_rows,
+            self.second_read_pending,
+        ) = (true, true, false);
+        self.group_has_value = true;
+        self.remaining_buckets = remaining_buckets;
     }
 
     /// Handles an empty bucket; returns false if the output ends here.
-    fn empty(&mut self) -> bool {
-        if std::mem::take(&mut self.looks_again) {
-            self.is_lost = self.in_group;
+    fn on_empty_bucket(&mut self) -> bool {
+        if std::mem::take(&mut self.second_read_pending) {
+            self.is_bucket_lost = self.group_has_value;
             return true;
         }
-        if self.begun && self.left > 0 {
-            self.left -= 1;
-            self.holds_rows = true;
-            self.looks_again = self.linear;
+        if self.started && self.remaining_buckets > 0 {
+            self.remaining_buckets -= 1;
+            self.has_pending_rows = true;
+            self.second_read_pending = self.linear;
             return true;
         }
-        std::mem::take(&mut self.holds_rows)
+        std::mem::take(&mut self.has_pending_rows)
     }
 }
 
-impl Ending {
-    /// Handles a bucket; `left` returns the number of buckets of its group that follow it.
-    fn bucket(&mut self, has_value: bool, left: impl FnOnce() -> u64) {
-        let goes_on = match self {
-            Ending::AfterRows { pending } => std::mem::replace(pending, has_value) || has_value,
-            Ending::Filled(filling) if has_value => {
-                filling.value(left());
+impl EndOfOutput {
+    /// Handles a bucket; `remaining_buckets` returns the number of buckets of its group that follow it.
+    fn on_bucket(&mut self, has_value: bool, remaining_buckets: impl FnOnce() -> u64) {
+        let continues = match self {
+            EndOfOutput::AfterRows { pending } => {
+                std::mem::replace(pending, has_value) || has_value
+            }
+            EndOfOutput::Filled(state) if has_value => {
+                state.on_value(remaining_buckets());
                 true
             }
-            Ending::Filled(filling) => filling.empty(),
-            Ending::Never | Ending::Ended => true,
+            EndOfOutput::Filled(state) => state.on_empty_bucket(),
+            EndOfOutput::Never | EndOfOutput::Ended => true,
         };
-        if !goes_on {
-            *self = Ending::Ended;
+        if !continues {
+            *self = EndOfOutput::Ended;
         }
     }
 
     /// Starts a group.
-    fn group(&mut self) {
-        if let Ending::Filled(filling) = self {
-            filling.in_group = false;
+    fn start_group(&mut self) {
+        if let EndOfOutput::Filled(state) = self {
+            state.group_has_value = false;
         }
     }
 
     /// Takes the bucket that `fill(linear)` leaves without a value although it lies between two values, as the number
     /// of buckets of its group that follow it.
-    fn take_lost(&mut self) -> Option<u64> {
+    fn take_lost_bucket(&mut self) -> Option<u64> {
         match self {
-            Ending::Filled(filling) => std::mem::take(&mut filling.is_lost).then_some(filling.left),
+            EndOfOutput::Filled(state) => {
+                std::mem::take(&mut state.is_bucket_lost).then_some(state.remaining_buckets)
+            }
             _ => None,
         }
     }
 
-    fn ended(&self) -> bool {
-        matches!(self, Ending::Ended)
+    fn has_ended(&self) -> bool {
+        matches!(self, EndOfOutput::Ended)
     }
 }
 
 impl GroupReducer {
     /// `data_type` is the type of the input values.
     pub fn new(
-        function: &Function,
+        function: &ReduceFunction,
         data_type: Option<DataType>,
-        buckets: Buckets,
+        buckets: TimeBuckets,
         value: usize,
         aux: Vec<usize>,
-        mut ending: Ending,
-        budget: &Budget,
+        mut end_state: EndOfOutput,
+        budget: &MemoryBudget,
     ) -> GroupReducer {
-        ending.group();
-        let result = match function {
-            Function::Count | Function::CountDistinct => Some(DataType::Integer),
-            Function::Mean | Function::Median | Function::Stddev => Some(DataType::Float),
+        end_state.start_group();
+        let result_type = match function {
+            ReduceFunction::Count | ReduceFunction::CountDistinct => Some(DataType::Integer),
+            ReduceFunction::Mean | ReduceFunction::Median | ReduceFunction::Stddev => {
+                Some(DataType::Float)
+            }
             _ => data_type,
         };
         GroupReducer {
             reducer: element::reducer(function, data_type, buckets.ascending, budget),
             buckets,
-            out: SeriesBuilder::new(result, aux.len()),
+            out: SeriesBuilder::new(result_type, aux.len()),
             current: None,
             value,
             aux,
-            ending,
+            end_state,
         }
     }
 
@@ -335,72 +345,73 @@ impl GroupReducer {
             let mask = (0..column.len())
                 .map(|row| Some(!column.is_null(row)))
                 .collect();
-            let kept = block.filter(&mask)?;
-            return self.push(&kept);
+            let non_null = block.filter(&mask)?;
+            return self.push(&non_null);
         }
         let aux: Vec<Column> = self
             .aux
             .iter()
-            .filter_map(|place| block.columns.get(*place).cloned())
+            .filter_map(|index| block.columns.get(*index).cloned())
             .collect();
-        let rows = Rows {
+        let rows = ReducerInput {
             times: &block.times,
             values: column,
             aux: &aux,
         };
         let mut from = 0;
-        while from < rows.times.len() && !self.ending.ended() {
+        while from < rows.times.len() && !self.end_state.has_ended() {
             // A bucket contains the row that opens it, even at the latest possible time, which is the end of the last
             // bucket.
-            let at_least = usize::from(self.current.is_none());
+            let min_rows = usize::from(self.current.is_none());
             let (start, end) = match self.current {
                 Some(bucket) => bucket,
                 None => self.buckets.window(rows.times[from]),
             };
             self.current = Some((start, end));
             let rest = &rows.times[from..];
-            let inside = if self.buckets.every == 0 {
+            let bucket_rows = if self.buckets.every == 0 {
                 rest.len()
             } else {
                 rest.iter()
                     .take_while(|time| **time >= start && **time < end)
                     .count()
-                    .max(at_least)
+                    .max(min_rows)
             };
-            if inside > 0 {
-                self.reducer.push(&rows, from..from + inside)?;
+            if bucket_rows > 0 {
+                self.reducer.push(&rows, from..from + bucket_rows)?;
             }
-            from += inside;
+            from += bucket_rows;
             if from < rows.times.len() {
-                self.close()?;
+                self.close_bucket()?;
             }
         }
         Ok(())
     }
 
-    fn close(&mut self) -> Result<(), QueryError> {
+    fn close_bucket(&mut self) -> Result<(), QueryError> {
         if let Some((start, _)) = self.current.take() {
-            let before = self.out.times.len();
+            let previous_len = self.out.times.len();
             self.reducer.finish(start, &mut self.out)?;
-            let has_value = self.out.times.len() > before;
-            self.ending.bucket(has_value, || self.buckets.left(start));
-            if let Some(left) = self.ending.take_lost() {
-                let lost = self.buckets.with_left(left);
-                self.out.push(lost, &Value::Null, &[]);
+            let has_value = self.out.times.len() > previous_len;
+            self.end_state
+                .on_bucket(has_value, || self.buckets.count_after(start));
+            if let Some(remaining_buckets) = self.end_state.take_lost_bucket() {
+                let lost_bucket = self.buckets.start_from_end(remaining_buckets);
+                self.out.push(lost_bucket, &Value::Null, &[]);
             }
         }
         Ok(())
     }
 
     /// Returns the values of all buckets, and the state that the next group continues with.
-    pub fn finish(mut self) -> Result<(Series, Ending), QueryError> {
-        self.close()?;
-        Ok((self.out.finish(), self.ending))
+    pub fn finish(mut self) -> Result<(GroupSeries, EndOfOutput), QueryError> {
+        self.close_bucket()?;
+        Ok((self.out.finish(), self.end_state))
     }
 }
 
 /// The values of the companion columns at a row.
-pub(crate) fn aux_values(rows: &Rows<'_>, row: usize) -> Vec<Value> {
+pub(crate) fn aux_values(rows: &ReducerInput<'_>, row: usize) -> Vec<Value> {
     rows.aux.iter().map(|column| column.value(row)).collect()
 }
 
@@ -410,27 +421,31 @@ mod tests {
 
     /// Returns how many buckets with rows are read before the output ends. Each letter is a bucket: `v` has a value,
     /// `-` has rows but no value, `_` has no rows. A blank separates groups.
-    fn seen(mut ending: Ending, buckets: &str) -> usize {
-        let mut seen = 0;
+    fn buckets_read(mut end_state: EndOfOutput, buckets: &str) -> usize {
+        let mut count = 0;
         for group in buckets.split(' ') {
-            ending.group();
-            for (at, bucket) in group.chars().enumerate().filter(|(_, one)| *one != '_') {
-                if ending.ended() {
-                    return seen;
+            end_state.start_group();
+            for (index, bucket) in group
+                .chars()
+                .enumerate()
+                .filter(|(_, letter)| *letter != '_')
+            {
+                if end_state.has_ended() {
+                    return count;
                 }
-                ending.bucket(bucket == 'v', || (group.len() - at - 1) as u64);
-                seen += 1;
+                end_state.on_bucket(bucket == 'v', || (group.len() - index - 1) as u64);
+                count += 1;
             }
         }
-        seen
+        count
     }
 
     #[test]
-    fn every_row_is_counted_around_a_clock_change() {
+    fn count_includes_all_rows_across_clock_change() {
         const MINUTE: i64 = 60_000_000_000;
         // 2019-03-10, when clocks in New York go forward at 07:00 UTC.
         let day = 17_965 * 24 * 60 * MINUTE;
-        let buckets = Buckets {
+        let buckets = TimeBuckets {
             every: 90 * MINUTE,
             offset: -MINUTE,
             months: 0,
@@ -447,14 +462,14 @@ mod tests {
             columns: vec![Column::Float(vec![1.0; times.len()].into())],
             times: times.into(),
         };
-        let budget = Budget::new(&crate::tests::context());
+        let budget = MemoryBudget::new(&crate::tests::context());
         let mut reducer = GroupReducer::new(
-            &Function::Count,
+            &ReduceFunction::Count,
             Some(DataType::Float),
             buckets,
             0,
             Vec::new(),
-            Ending::Never,
+            EndOfOutput::Never,
             &budget,
         );
         reducer.push(&block).expect("counted");
@@ -466,38 +481,38 @@ mod tests {
     }
 
     #[test]
-    fn rows_end_at_an_empty_bucket_that_follows_no_value() {
-        let rows = || Ending::AfterRows { pending: false };
-        assert_eq!(seen(rows(), "vvv"), 3);
-        assert_eq!(seen(rows(), "-v"), 1);
-        assert_eq!(seen(rows(), "v-v--v"), 5);
-        assert_eq!(seen(rows(), "v- -v"), 3);
-        assert_eq!(seen(Ending::Never, "-- -v"), 4);
+    fn output_ends_at_empty_bucket_without_preceding_value() {
+        let rows = || EndOfOutput::AfterRows { pending: false };
+        assert_eq!(buckets_read(rows(), "vvv"), 3);
+        assert_eq!(buckets_read(rows(), "-v"), 1);
+        assert_eq!(buckets_read(rows(), "v-v--v"), 5);
+        assert_eq!(buckets_read(rows(), "v- -v"), 3);
+        assert_eq!(buckets_read(EndOfOutput::Never, "-- -v"), 4);
     }
 
     #[test]
-    fn a_second_look_at_an_empty_bucket_loses_the_bucket_that_is_made() {
-        let mut ending = Ending::Filled(Filling::new(true));
-        let mut lost = Vec::new();
-        for (at, bucket) in "v---v-v".chars().enumerate() {
-            ending.bucket(bucket == 'v', || 6 - at as u64);
-            lost.push(ending.take_lost());
+    fn linear_fill_second_read_loses_current_bucket() {
+        let mut end_state = EndOfOutput::Filled(FillState::new(true));
+        let mut lost_buckets = Vec::new();
+        for (index, bucket) in "v---v-v".chars().enumerate() {
+            end_state.on_bucket(bucket == 'v', || 6 - index as u64);
+            lost_buckets.push(end_state.take_lost_bucket());
         }
         // The second read loses the first of the three empty buckets.
-        assert_eq!(lost, [None, None, Some(5), None, None, None, None]);
+        assert_eq!(lost_buckets, [None, None, Some(5), None, None, None, None]);
     }
 
     #[test]
-    fn filled_buckets_end_when_all_of_a_group_are_made() {
-        let filled = |linear| Ending::Filled(Filling::new(linear));
-        assert_eq!(seen(filled(false), "-vv"), 1);
-        assert_eq!(seen(filled(false), "v---v"), 5);
-        assert_eq!(seen(filled(false), "v-- -v v"), 6);
-        assert_eq!(seen(filled(false), "v --v"), 3);
+    fn filled_output_ends_after_last_bucket_of_group() {
+        let filled = |linear| EndOfOutput::Filled(FillState::new(linear));
+        assert_eq!(buckets_read(filled(false), "-vv"), 1);
+        assert_eq!(buckets_read(filled(false), "v---v"), 5);
+        assert_eq!(buckets_read(filled(false), "v-- -v v"), 6);
+        assert_eq!(buckets_read(filled(false), "v --v"), 3);
         // Two buckets of the first group were not created yet.
-        assert_eq!(seen(filled(false), "v__ --v --v"), 6);
-        assert_eq!(seen(filled(false), "v__ ---v --v"), 7);
-        assert_eq!(seen(filled(true), "v__ ----v"), 6);
-        assert_eq!(seen(filled(false), "v__ ----v"), 5);
+        assert_eq!(buckets_read(filled(false), "v__ --v --v"), 6);
+        assert_eq!(buckets_read(filled(false), "v__ ---v --v"), 7);
+        assert_eq!(buckets_read(filled(true), "v__ ----v"), 6);
+        assert_eq!(buckets_read(filled(false), "v__ ----v"), 5);
     }
 }

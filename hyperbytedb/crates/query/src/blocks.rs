@@ -7,9 +7,9 @@ use arrow_array::{BooleanArray, UInt64Array};
 use arrow_buffer::ScalarBuffer;
 use influxql::ast::DataType;
 
-use crate::budget::Budget;
 use crate::error::QueryError;
 use crate::expression::column::Column;
+use crate::memory_budget::MemoryBudget;
 
 /// Identifies a group: the measurement and the values of the dimensions, ordered by dimension key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -72,8 +72,8 @@ impl Block {
     }
 
     /// Sorts the rows by time. The sort is stable.
-    pub fn in_order(self, ascending: bool) -> Result<Block, QueryError> {
-        match order_of(&self.times, ascending) {
+    pub fn sort_by_time(self, ascending: bool) -> Result<Block, QueryError> {
+        match time_sort_order(&self.times, ascending) {
             None => Ok(self),
             Some(order) => self.take(&order),
         }
@@ -110,10 +110,10 @@ pub fn concat(blocks: &[Block]) -> Result<Option<Block>, QueryError> {
         .flat_map(|b| b.times.iter().copied())
         .collect();
     let columns = (0..first.columns.len())
-        .map(|place| {
+        .map(|index| {
             let parts: Vec<Column> = blocks
                 .iter()
-                .filter_map(|b| b.columns.get(place).cloned())
+                .filter_map(|b| b.columns.get(index).cloned())
                 .collect();
             Column::concat(&parts)
         })
@@ -126,7 +126,7 @@ pub fn concat(blocks: &[Block]) -> Result<Option<Block>, QueryError> {
 }
 
 /// Reverses an ordering for descending statements.
-pub fn directed(ordering: Ordering, ascending: bool) -> Ordering {
+pub fn apply_direction(ordering: Ordering, ascending: bool) -> Ordering {
     if ascending {
         ordering
     } else {
@@ -135,16 +135,16 @@ pub fn directed(ordering: Ordering, ascending: bool) -> Ordering {
 }
 
 /// A stream whose next group can be inspected without consuming it.
-pub struct Peeked<'a> {
+pub struct PeekableBlocks<'a> {
     inner: Blocks<'a>,
     next: Option<Block>,
     ended: bool,
 }
 
-impl<'a> Peeked<'a> {
+impl<'a> PeekableBlocks<'a> {
     #[must_use]
-    pub fn new(inner: Blocks<'a>) -> Peeked<'a> {
-        Peeked {
+    pub fn new(inner: Blocks<'a>) -> PeekableBlocks<'a> {
+        PeekableBlocks {
             inner,
             next: None,
             ended: false,
@@ -152,7 +152,7 @@ impl<'a> Peeked<'a> {
     }
 
     /// The group of the next block that has rows.
-    pub fn key(&mut self) -> Result<Option<Arc<GroupKey>>, QueryError> {
+    pub fn peek_key(&mut self) -> Result<Option<Arc<GroupKey>>, QueryError> {
         while self.next.is_none() && !self.ended {
             match self.inner.next() {
                 Some(block) => {
@@ -168,8 +168,8 @@ impl<'a> Peeked<'a> {
     }
 
     /// Returns the next block if it belongs to `key`.
-    pub fn take_of(&mut self, key: &GroupKey) -> Result<Option<Block>, QueryError> {
-        match self.key()? {
+    pub fn next_in_group(&mut self, key: &GroupKey) -> Result<Option<Block>, QueryError> {
+        match self.peek_key()? {
             Some(next) if *next == *key => Ok(self.next.take()),
             _ => Ok(None),
         }
@@ -177,57 +177,59 @@ impl<'a> Peeked<'a> {
 }
 
 /// Merges streams that are each in group order. Rows of a group that occurs in several streams are sorted by time.
-pub struct Merge<'a> {
-    inputs: Vec<Peeked<'a>>,
+pub struct BlockMerger<'a> {
+    inputs: Vec<PeekableBlocks<'a>>,
     ascending: bool,
-    budget: Budget,
+    budget: MemoryBudget,
     /// The only input with rows of the current group.
-    alone: Option<(usize, Arc<GroupKey>)>,
+    sole_input: Option<(usize, Arc<GroupKey>)>,
 }
 
-impl<'a> Merge<'a> {
+impl<'a> BlockMerger<'a> {
     #[must_use]
-    pub fn new(inputs: Vec<Blocks<'a>>, ascending: bool, budget: &Budget) -> Merge<'a> {
-        Merge {
-            inputs: inputs.into_iter().map(Peeked::new).collect(),
+    pub fn new(inputs: Vec<Blocks<'a>>, ascending: bool, budget: &MemoryBudget) -> BlockMerger<'a> {
+        BlockMerger {
+            inputs: inputs.into_iter().map(PeekableBlocks::new).collect(),
             ascending,
             budget: budget.clone(),
-            alone: None,
+            sole_input: None,
         }
     }
 
-    fn step(&mut self) -> Result<Option<Block>, QueryError> {
+    fn next_block(&mut self) -> Result<Option<Block>, QueryError> {
         self.budget.check()?;
-        if let Some((input, key)) = self.alone.clone() {
-            if let Some(block) = self.inputs[input].take_of(&key)? {
+        if let Some((input, key)) = self.sole_input.clone() {
+            if let Some(block) = self.inputs[input].next_in_group(&key)? {
                 return Ok(Some(block));
             }
-            self.alone = None;
+            self.sole_input = None;
         }
         let mut first: Option<Arc<GroupKey>> = None;
-        let mut holders = Vec::new();
-        for (place, input) in self.inputs.iter_mut().enumerate() {
-            let Some(key) = input.key()? else { continue };
-            let order = first
-                .as_ref()
-                .map_or(Ordering::Less, |f| directed(key.cmp(f), self.ascending));
+        let mut input_indices = Vec::new();
+        for (index, input) in self.inputs.iter_mut().enumerate() {
+            let Some(key) = input.peek_key()? else {
+                continue;
+            };
+            let order = first.as_ref().map_or(Ordering::Less, |f| {
+                apply_direction(key.cmp(f), self.ascending)
+            });
             match order {
                 Ordering::Less => {
                     first = Some(key);
-                    holders = vec![place];
+                    input_indices = vec![index];
                 }
-                Ordering::Equal => holders.push(place),
+                Ordering::Equal => input_indices.push(index),
                 Ordering::Greater => {}
             }
         }
         let Some(key) = first else { return Ok(None) };
-        if let [only] = holders[..] {
-            self.alone = Some((only, Arc::clone(&key)));
-            return self.inputs[only].take_of(&key);
+        if let [only] = input_indices[..] {
+            self.sole_input = Some((only, Arc::clone(&key)));
+            return self.inputs[only].next_in_group(&key);
         }
-        joined(
+        merge_group(
             &mut self.inputs,
-            &holders,
+            &input_indices,
             &key,
             self.ascending,
             &self.budget,
@@ -237,34 +239,34 @@ impl<'a> Merge<'a> {
 }
 
 /// Joins all rows that the inputs at `input_indices` have of a group, sorted by time.
-pub fn joined(
-    inputs: &mut [Peeked<'_>],
-    holders: &[usize],
+pub fn merge_group(
+    inputs: &mut [PeekableBlocks<'_>],
+    input_indices: &[usize],
     key: &GroupKey,
     ascending: bool,
-    budget: &Budget,
+    budget: &MemoryBudget,
 ) -> Result<Block, QueryError> {
     let mut blocks = Vec::new();
-    for place in holders {
-        while let Some(block) = inputs[*place].take_of(key)? {
-            budget.hold(block.bytes())?;
+    for index in input_indices {
+        while let Some(block) = inputs[*index].next_in_group(key)? {
+            budget.reserve(block.bytes())?;
             blocks.push(block);
         }
     }
-    let held = blocks.iter().map(Block::bytes).sum();
+    let reserved_bytes = blocks.iter().map(Block::bytes).sum();
     let joined = concat(&blocks)?;
-    budget.release(held);
+    budget.release(reserved_bytes);
     let Some(joined) = joined else {
         return Err(QueryError::Internal(
             "cannot merge a group that has no rows".to_owned(),
         ));
     };
-    joined.in_order(ascending)
+    joined.sort_by_time(ascending)
 }
 
 /// The order that sorts the rows by time, or `None` if they are sorted already. The sort is stable.
-fn order_of(times: &[i64], ascending: bool) -> Option<Vec<u64>> {
-    let is_ordered = |pair: &[i64]| directed(pair[0].cmp(&pair[1]), ascending).is_le();
+fn time_sort_order(times: &[i64], ascending: bool) -> Option<Vec<u64>> {
+    let is_ordered = |pair: &[i64]| apply_direction(pair[0].cmp(&pair[1]), ascending).is_le();
     if times.windows(2).all(is_ordered) {
         return None;
     }
@@ -278,24 +280,24 @@ fn order_of(times: &[i64], ascending: bool) -> Option<Vec<u64>> {
     Some(rows.into_iter().map(|(_, row)| row).collect())
 }
 
-impl Iterator for Merge<'_> {
+impl Iterator for BlockMerger<'_> {
     type Item = Result<Block, QueryError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.step().transpose()
+        self.next_block().transpose()
     }
 }
 
 /// Returns the groups of a stream in reverse and keeps the order of rows within each. Descending scans need this
 /// because readers return groups in ascending order. Buffers the whole stream.
-pub fn reverse_groups<'a>(blocks: Blocks<'a>, budget: &Budget) -> Blocks<'a> {
+pub fn reverse_groups<'a>(blocks: Blocks<'a>, budget: &MemoryBudget) -> Blocks<'a> {
     let budget = budget.clone();
     let mut source = Some(blocks);
     let mut groups: Vec<Vec<Block>> = Vec::new();
     Box::new(std::iter::from_fn(move || {
         if let Some(blocks) = source.take() {
             for block in blocks {
-                let block = match block.and_then(|b| budget.hold(b.bytes()).map(|()| b)) {
+                let block = match block.and_then(|b| budget.reserve(b.bytes()).map(|()| b)) {
                     Ok(block) => block,
                     Err(error) => return Some(Err(error)),
                 };
@@ -321,24 +323,24 @@ pub fn reverse_groups<'a>(blocks: Blocks<'a>, budget: &Budget) -> Blocks<'a> {
 
 /// The values of one function for one group, in the statement's order.
 #[derive(Debug, Clone)]
-pub struct Series {
+pub struct GroupSeries {
     pub times: Vec<i64>,
     pub values: Column,
     /// The companion columns of the selected rows.
     pub aux: Vec<Column>,
 }
 
-impl Series {
+impl GroupSeries {
     #[must_use]
-    pub fn empty(data_type: Option<DataType>, aux: usize) -> Series {
-        Series {
+    pub fn empty(data_type: Option<DataType>, aux: usize) -> GroupSeries {
+        GroupSeries {
             times: Vec::new(),
             values: Column::nulls(data_type, 0),
             aux: vec![Column::Null(0); aux],
         }
     }
 
-    pub fn without_nulls(&self) -> Result<Series, QueryError> {
+    pub fn without_nulls(&self) -> Result<GroupSeries, QueryError> {
         if self.values.null_count() == 0 {
             return Ok(self.clone());
         }
@@ -346,7 +348,7 @@ impl Series {
             .map(|row| Some(!self.values.is_null(row)))
             .collect();
         let times = self.times.iter().zip(mask.values().iter());
-        Ok(Series {
+        Ok(GroupSeries {
             times: times
                 .filter_map(|(time, keep)| keep.then_some(*time))
                 .collect(),
@@ -360,10 +362,10 @@ impl Series {
     }
 
     #[must_use]
-    pub fn slice(&self, offset: usize, len: usize) -> Series {
+    pub fn slice(&self, offset: usize, len: usize) -> GroupSeries {
         let offset = offset.min(self.times.len());
         let len = len.min(self.times.len() - offset);
-        Series {
+        GroupSeries {
             times: self.times[offset..offset + len].to_vec(),
             values: self.values.slice(offset, len),
             aux: self.aux.iter().map(|c| c.slice(offset, len)).collect(),
@@ -371,14 +373,14 @@ impl Series {
     }
 
     /// Sorts the rows by time. The sort is stable.
-    pub fn sorted(self, ascending: bool) -> Result<Series, QueryError> {
-        let Some(order) = order_of(&self.times, ascending) else {
+    pub fn sorted(self, ascending: bool) -> Result<GroupSeries, QueryError> {
+        let Some(order) = time_sort_order(&self.times, ascending) else {
             return Ok(self);
         };
         let times = order.iter().map(|row| self.times[*row as usize]).collect();
         let rows = UInt64Array::from(order);
         let aux = self.aux.iter().map(|column| column.take(&rows));
-        Ok(Series {
+        Ok(GroupSeries {
             times,
             values: self.values.take(&rows)?,
             aux: aux.collect::<Result<_, _>>()?,

@@ -11,17 +11,17 @@ use crate::error::QueryError;
 use crate::scan_budget::ScanBudget;
 
 /// Decides which databases a client may list.
-pub trait Sees: fmt::Debug + Send + Sync {
-    fn sees(&self, database: &str) -> bool;
+pub trait DatabaseAccess: fmt::Debug + Send + Sync {
+    fn can_list(&self, database: &str) -> bool;
     /// Returns true if the client may also list the contents of the database.
-    fn reads(&self, database: &str) -> bool;
+    fn can_read(&self, database: &str) -> bool;
 }
 
 /// The limits and the environment of one running statement.
 #[derive(Debug, Clone)]
 pub struct QueryContext {
     /// The permissions of the client.
-    pub asker: Arc<dyn Sees>,
+    pub access: Arc<dyn DatabaseAccess>,
     /// The request's `db` parameter. Statements may name other databases.
     pub database: String,
     /// The request's `rp` parameter.

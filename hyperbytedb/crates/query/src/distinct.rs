@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::ops::Deref;
 
 /// Shorter lists, as nearly all statements have, are searched faster than indexed.
-const INDEXED_MIN: usize = 16;
+const MIN_INDEXED_LEN: usize = 16;
 
 /// An item that concerns a field or tag. Equal items have equal names, and few items share one.
 pub trait Named {
@@ -32,7 +32,7 @@ impl<T> Default for DistinctList<T> {
 impl<T: Named + PartialEq> DistinctList<T> {
     /// The index of the first item with a name for which `matches` holds.
     pub fn find(&self, name: &str, matches: impl Fn(&T) -> bool) -> Option<usize> {
-        if self.items.len() < INDEXED_MIN {
+        if self.items.len() < MIN_INDEXED_LEN {
             let mut items = self.items.iter();
             return items.position(|item| item.name() == name && matches(item));
         }
@@ -52,7 +52,7 @@ impl<T: Named + PartialEq> DistinctList<T> {
         }
         let index = self.items.len();
         self.items.push(item);
-        if self.items.len() >= INDEXED_MIN {
+        if self.items.len() >= MIN_INDEXED_LEN {
             let first = if self.by_name.is_empty() { 0 } else { index };
             for (index, item) in self.items.iter().enumerate().skip(first) {
                 let indices = self.by_name.entry(item.name().to_owned()).or_default();
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn indices_match_a_linear_search_below_and_above_the_threshold() {
+    fn indices_match_linear_search_at_any_length() {
         let (mut list, mut model) = (DistinctList::default(), Vec::new());
         for step in 0..500_usize {
             let item = (format!("f{}", step * step % 37), step % 3);
@@ -98,7 +98,7 @@ mod tests {
             let expected = model.iter().position(|other| *other == item);
             assert_eq!(Some(list.insert(item)), expected);
         }
-        assert!(model.len() > INDEXED_MIN);
+        assert!(model.len() > MIN_INDEXED_LEN);
         assert_eq!(list.into_vec(), model);
     }
 }

@@ -59,14 +59,14 @@ impl Epoch {
 
 /// A message to the client that accompanies the result.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Message {
+pub struct ResultMessage {
     pub level: String,
     pub text: String,
 }
 
 /// The result format that a request asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Options {
+pub struct EncodeOptions {
     pub epoch: Epoch,
     /// Indents JSON by four spaces.
     pub pretty: bool,
@@ -84,14 +84,14 @@ pub trait Encode: Send {
         &mut self,
         id: usize,
         timezone: Option<Tz>,
-        messages: &[Message],
+        messages: &[ResultMessage],
         out: &mut Vec<u8>,
     );
-    /// Writes the current statement to a single document, regardless of [`Options::chunk_rows`]. InfluxDB splits only
+    /// Writes the current statement to a single document, regardless of [`EncodeOptions::chunk_rows`]. InfluxDB splits only
     /// the rows of a `SELECT` and of statements that it answers by one.
-    fn keep_whole(&mut self) {}
+    fn disable_chunking(&mut self) {}
     /// Appends rows.
-    fn chunk(&mut self, chunk: &SeriesChunk, out: &mut Vec<u8>);
+    fn write_chunk(&mut self, write_chunk: &SeriesChunk, out: &mut Vec<u8>);
     /// Ends the result of the statement, with the text of its error if it failed.
     fn end_statement(&mut self, error: Option<&str>, out: &mut Vec<u8>);
     /// Ends the response after the last statement.

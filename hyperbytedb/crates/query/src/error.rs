@@ -3,7 +3,7 @@
 use influxql::ast::Statement;
 use storage::StorageError;
 
-use crate::kind::kind_of;
+use crate::kind::statement_kind;
 
 /// The error of one statement. The client sees its text in the result.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
@@ -19,7 +19,7 @@ pub enum QueryError {
     Invalid(String),
     /// Points that a statement writes are rejected, and would be again on a retry. All other points are written.
     #[error("{0}")]
-    Refused(String),
+    WriteRejected(String),
     #[error("query interrupted: it ran longer than the limit (server.query_timeout_secs)")]
     Timeout,
     #[error("query interrupted")]
@@ -27,12 +27,12 @@ pub enum QueryError {
     #[error(
         "query stopped: it needs more than {limit_bytes} bytes of memory (query.memory_max_mb); narrow the time range or the select list"
     )]
-    Memory { limit_bytes: usize },
+    MemoryLimit { limit_bytes: usize },
     #[error("max-select-buckets limit exceeded: ({buckets}/{limit})")]
-    Buckets { buckets: usize, limit: usize },
+    BucketLimit { buckets: usize, limit: usize },
     /// The statement reads more than its current thread allows. The caller restarts it elsewhere.
     #[error("the query reads too many rows to run inline")]
-    TooLong,
+    ScanLimit,
     /// A retry may succeed.
     #[error("{0}")]
     Unavailable(String),
@@ -44,8 +44,8 @@ pub enum QueryError {
 impl QueryError {
     /// The error of a function that received a statement of another executor, see [`crate::kind`].
     #[must_use]
-    pub fn misplaced(statement: &Statement) -> Self {
-        let name = kind_of(statement).name;
+    pub fn wrong_executor(statement: &Statement) -> Self {
+        let name = statement_kind(statement).name;
         QueryError::Internal(format!("statement {name} was sent to the wrong executor"))
     }
 }
@@ -56,7 +56,7 @@ impl From<StorageError> for QueryError {
             StorageError::DatabaseNotFound(name) => QueryError::DatabaseNotFound(name),
             StorageError::PolicyNotFound(name) => QueryError::PolicyNotFound(name),
             StorageError::InvalidPolicy(text) => QueryError::Invalid(text),
-            StorageError::RenamedMeanwhile(_) | StorageError::DatabaseReplaced(_) => {
+            StorageError::ConcurrentRename(_) | StorageError::DatabaseReplaced(_) => {
                 QueryError::Unavailable(error.to_string())
             }
             other if other.code().is_some() => QueryError::Invalid(other.to_string()),

@@ -13,7 +13,7 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::output::{SelectOutput, StatementOutput};
 use crate::plan;
-use crate::scan::Reader;
+use crate::scan::ScanReader;
 use crate::schema::SchemaView;
 use crate::select;
 use crate::show;
@@ -26,7 +26,7 @@ use crate::show;
 pub fn execute_statement<'a>(
     statement: &Statement,
     schema: &'a dyn SchemaView,
-    reader: &'a dyn Reader,
+    reader: &'a dyn ScanReader,
     context: &'a QueryContext,
 ) -> Result<StatementOutput<'a>, QueryError> {
     context.check()?;
@@ -49,26 +49,30 @@ pub fn execute_statement<'a>(
 pub fn execute_select<'a>(
     statement: &SelectStatement,
     schema: &dyn SchemaView,
-    reader: &'a dyn Reader,
+    reader: &'a dyn ScanReader,
     context: &'a QueryContext,
 ) -> Result<SelectOutput<'a>, QueryError> {
-    run(&plan::plan(statement, schema, context)?, reader, context)
+    run_plan(&plan::plan(statement, schema, context)?, reader, context)
 }
 
-fn run<'a>(
-    planned: &plan::Select,
-    reader: &'a dyn Reader,
+fn run_plan<'a>(
+    select_plan: &plan::SelectPlan,
+    reader: &'a dyn ScanReader,
     context: &'a QueryContext,
 ) -> Result<SelectOutput<'a>, QueryError> {
-    let mut columns = vec![planned.time_column.clone()];
-    columns.extend(planned.columns.iter().cloned());
+    let mut columns = vec![select_plan.time_column.clone()];
+    columns.extend(select_plan.columns.iter().cloned());
     let columns = Arc::new(columns);
-    let chunks = select::outermost(planned, &columns, reader, context)?;
+    let chunks = select::run_outermost(select_plan, &columns, reader, context)?;
     Ok(SelectOutput {
         columns,
-        types: planned.fields.iter().map(|item| item.data_type).collect(),
-        written_tags: planned.written_tags(),
-        timezone: planned.timezone,
+        types: select_plan
+            .fields
+            .iter()
+            .map(|item| item.data_type)
+            .collect(),
+        written_tags: select_plan.written_tags(),
+        timezone: select_plan.timezone,
         chunks,
     })
 }

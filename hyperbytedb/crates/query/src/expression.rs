@@ -10,7 +10,7 @@ pub mod value;
 
 use arrow_array::{Array, BooleanArray};
 use influxql::ast::{BinaryOp, DataType, Expr};
-use influxql::deeper;
+use influxql::ensure_stack;
 
 use self::column::Column;
 use self::math::MathFunction;
@@ -23,31 +23,31 @@ pub(crate) use types::{call_type, column_type, expression_type, type_name};
 /// An expression whose references are indices into a row of columns.
 #[derive(Debug)]
 pub struct Expression {
-    node: Node,
+    node: ExprNode,
     /// The quotient of two integers is a float in select lists and an integer in conditions.
     float_division: bool,
 }
 
 #[derive(Debug)]
-enum Node {
+enum ExprNode {
     Column(usize),
     Literal(Value),
     Regex(regex::Regex),
-    Math(MathFunction, Vec<Node>),
+    Math(MathFunction, Vec<ExprNode>),
     Binary {
         op: BinaryOp,
         /// The left and the right side.
-        sides: Box<(Node, Node)>,
+        sides: Box<(ExprNode, ExprNode)>,
     },
 }
 
-impl Drop for Node {
+impl Drop for ExprNode {
     /// Drops the nodes iteratively, because a long expression can nest deeply enough to overflow the stack.
     fn drop(&mut self) {
-        let mut parts = Vec::new();
-        self.take_parts(&mut parts);
-        while let Some(mut part) = parts.pop() {
-            part.take_parts(&mut parts);
+        let mut children = Vec::new();
+        self.take_children(&mut children);
+        while let Some(mut child) = children.pop() {
+            child.take_children(&mut children);
         }
     }
 }
@@ -69,7 +69,7 @@ impl Operand {
 }
 
 /// Returns the index of a referenced column; `None` means that the column is null in every row.
-pub type Lookup<'a> = dyn FnMut(&str, Option<DataType>) -> Option<usize> + 'a;
+pub type ColumnLookup<'a> = dyn FnMut(&str, Option<DataType>) -> Option<usize> + 'a;
 
 impl Expression {
     /// Compiles an item of a select list.
@@ -77,9 +77,9 @@ impl Expression {
     /// # Errors
     /// [`QueryError::Invalid`] for an expression that cannot be computed per row: wildcards, aggregates that were not
     /// replaced, invalid regular expressions.
-    pub fn select(expr: &Expr, lookup: &mut Lookup<'_>) -> Result<Expression, QueryError> {
+    pub fn select(expr: &Expr, lookup: &mut ColumnLookup<'_>) -> Result<Expression, QueryError> {
         Ok(Expression {
-            node: Node::build(expr, lookup)?,
+            node: ExprNode::build(expr, lookup)?,
             float_division: true,
         })
     }
@@ -88,9 +88,9 @@ impl Expression {
     ///
     /// # Errors
     /// As [`Expression::select`].
-    pub fn condition(expr: &Expr, lookup: &mut Lookup<'_>) -> Result<Expression, QueryError> {
+    pub fn condition(expr: &Expr, lookup: &mut ColumnLookup<'_>) -> Result<Expression, QueryError> {
         Ok(Expression {
-            node: Node::build(expr, lookup)?,
+            node: ExprNode::build(expr, lookup)?,
             float_division: false,
         })
     }
@@ -114,47 +114,48 @@ impl Expression {
     }
 }
 
-impl Node {
-    fn take_parts(&mut self, into: &mut Vec<Node>) {
-        let mut take = |part: &mut Node| into.push(std::mem::replace(part, Node::Column(0)));
+impl ExprNode {
+    fn take_children(&mut self, children: &mut Vec<ExprNode>) {
+        let mut take =
+            |child: &mut ExprNode| children.push(std::mem::replace(child, ExprNode::Column(0)));
         match self {
-            Node::Math(_, args) => args.iter_mut().for_each(take),
-            Node::Binary { sides, .. } => {
+            ExprNode::Math(_, args) => args.iter_mut().for_each(take),
+            ExprNode::Binary { sides, .. } => {
                 take(&mut sides.0);
                 take(&mut sides.1);
             }
-            Node::Column(_) | Node::Literal(_) | Node::Regex(_) => {}
+            ExprNode::Column(_) | ExprNode::Literal(_) | ExprNode::Regex(_) => {}
         }
     }
 
-    fn build(expr: &Expr, lookup: &mut Lookup<'_>) -> Result<Node, QueryError> {
+    fn build(expr: &Expr, lookup: &mut ColumnLookup<'_>) -> Result<ExprNode, QueryError> {
         Ok(match expr {
             Expr::VarRef { name, cast } => match lookup(name, *cast) {
-                Some(index) => Node::Column(index),
-                None => Node::Literal(Value::Null),
+                Some(index) => ExprNode::Column(index),
+                None => ExprNode::Literal(Value::Null),
             },
-            Expr::Number(v) => Node::Literal(Value::Float(*v)),
-            Expr::Integer(v) | Expr::Duration(v) => Node::Literal(Value::Integer(*v)),
-            Expr::Unsigned(v) => Node::Literal(Value::Unsigned(*v)),
-            Expr::String(v) => Node::Literal(Value::String(v.clone())),
-            Expr::Boolean(v) => Node::Literal(Value::Boolean(*v)),
-            Expr::Regex(pattern) => Node::Regex(pattern::compile(pattern)?),
-            Expr::Paren(inner) => deeper(|| Node::build(inner, lookup))?,
-            Expr::Binary { op, lhs, rhs } => Node::Binary {
+            Expr::Number(v) => ExprNode::Literal(Value::Float(*v)),
+            Expr::Integer(v) | Expr::Duration(v) => ExprNode::Literal(Value::Integer(*v)),
+            Expr::Unsigned(v) => ExprNode::Literal(Value::Unsigned(*v)),
+            Expr::String(v) => ExprNode::Literal(Value::String(v.clone())),
+            Expr::Boolean(v) => ExprNode::Literal(Value::Boolean(*v)),
+            Expr::Regex(pattern) => ExprNode::Regex(pattern::compile(pattern)?),
+            Expr::Paren(inner) => ensure_stack(|| ExprNode::build(inner, lookup))?,
+            Expr::Binary { op, lhs, rhs } => ExprNode::Binary {
                 op: *op,
                 sides: Box::new((
-                    deeper(|| Node::build(lhs, lookup))?,
-                    deeper(|| Node::build(rhs, lookup))?,
+                    ensure_stack(|| ExprNode::build(lhs, lookup))?,
+                    ensure_stack(|| ExprNode::build(rhs, lookup))?,
                 )),
             },
             Expr::Call { name, args } => {
-                let function = MathFunction::named(name)
+                let function = MathFunction::from_name(name)
                     .ok_or_else(|| QueryError::Invalid(format!("undefined function {name}()")))?;
                 let args = args
                     .iter()
-                    .map(|arg| deeper(|| Node::build(arg, lookup)))
+                    .map(|arg| ensure_stack(|| ExprNode::build(arg, lookup)))
                     .collect::<Result<_, _>>()?;
-                Node::Math(function, args)
+                ExprNode::Math(function, args)
             }
             Expr::Distinct(_) | Expr::Wildcard(_) | Expr::BoundParameter(_) | Expr::Months(_) => {
                 return Err(QueryError::Invalid("invalid expression".to_owned()));
@@ -164,27 +165,27 @@ impl Node {
 
     fn evaluate(&self, columns: &[Column], len: usize, float_division: bool) -> Operand {
         match self {
-            Node::Column(index) => match columns.get(*index) {
+            ExprNode::Column(index) => match columns.get(*index) {
                 Some(column) => Operand::Column(column.clone()),
                 None => Operand::Scalar(Value::Null),
             },
-            Node::Literal(value) => Operand::Scalar(value.clone()),
+            ExprNode::Literal(value) => Operand::Scalar(value.clone()),
             // A pattern is only valid on the right side of =~ and !~; see below.
-            Node::Regex(_) => Operand::Scalar(Value::Null),
-            Node::Math(function, args) => {
+            ExprNode::Regex(_) => Operand::Scalar(Value::Null),
+            ExprNode::Math(function, args) => {
                 let args: Vec<Operand> = args
                     .iter()
-                    .map(|arg| deeper(|| arg.evaluate(columns, len, float_division)))
+                    .map(|arg| ensure_stack(|| arg.evaluate(columns, len, float_division)))
                     .collect();
                 function.evaluate(&args, len)
             }
-            Node::Binary { op, sides } => {
+            ExprNode::Binary { op, sides } => {
                 let (lhs, rhs) = &**sides;
-                let left = deeper(|| lhs.evaluate(columns, len, float_division));
-                if let Node::Regex(pattern) = rhs {
+                let left = ensure_stack(|| lhs.evaluate(columns, len, float_division));
+                if let ExprNode::Regex(pattern) = rhs {
                     return binary::matches(*op, &left, pattern, len);
                 }
-                let right = deeper(|| rhs.evaluate(columns, len, float_division));
+                let right = ensure_stack(|| rhs.evaluate(columns, len, float_division));
                 binary(*op, &left, &right, len, float_division)
             }
         }

@@ -8,7 +8,7 @@ use influxql::ast::Statement;
 
 /// The effect of executing a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Effect {
+pub enum StatementEffect {
     /// Reads data; can be stopped and restarted.
     Reads,
     /// Explains how data is read, which may take as long as reading it.
@@ -21,7 +21,7 @@ pub enum Effect {
 
 /// The part of the program that executes a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Executor {
+pub enum StatementExecutor {
     /// `execute`: every statement answered from points and the schema.
     Query,
     /// Schema changes and deletes.
@@ -34,20 +34,20 @@ pub enum Executor {
 
 /// The properties of a kind of statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Kind {
+pub struct StatementKind {
     /// The leading keywords in lower case. They name the statement in the summary, in metrics and in traces.
     pub name: &'static str,
-    pub effect: Effect,
-    pub executor: Executor,
+    pub effect: StatementEffect,
+    pub executor: StatementExecutor,
     /// True if the result depends on the stored points. A node that does not have all points yet rejects such
     /// statements.
     pub reads_points: bool,
 }
 
 #[must_use]
-pub fn kind_of(statement: &Statement) -> Kind {
-    use Effect::{Changes, Deletes, Explains, Reads};
-    use Executor::{Change, Kill, Query, Server};
+pub fn statement_kind(statement: &Statement) -> StatementKind {
+    use StatementEffect::{Changes, Deletes, Explains, Reads};
+    use StatementExecutor::{Change, Kill, Query, Server};
     let (name, effect, executor, reads_points) = match statement {
         Statement::AlterMeasurement(_) => ("alter_measurement", Changes, Change, false),
         Statement::AlterRetentionPolicy(_) => ("alter_retention_policy", Changes, Change, false),
@@ -104,7 +104,7 @@ pub fn kind_of(statement: &Statement) -> Kind {
         }
         Statement::ShowUsers => ("show_users", Reads, Server, false),
     };
-    Kind {
+    StatementKind {
         name,
         effect,
         executor,

@@ -1,6 +1,6 @@
 //! InfluxQL execution: turns a statement into a stream of result rows.
 //!
-//! [`plan`] resolves a statement against the [`schema`], and a [`scan::Reader`] from [`read`] answers its scans. The
+//! [`plan`] resolves a statement against the [`schema`], and a [`scan::ScanReader`] from [`read`] answers its scans. The
 //! parts that only InfluxQL has (windows, fill, selectors, transformations, expressions, limits) run here over Arrow
 //! columns, one group at a time. [`encode`] turns the result into bytes. Authentication, concurrency limits and the
 //! delivery of the bytes are up to the caller.
@@ -20,7 +20,7 @@ pub mod plan;
 pub mod read;
 pub mod scan;
 pub mod scan_budget;
-pub mod scan_cost;
+pub mod scan_stats;
 pub mod schema;
 pub mod shard;
 pub mod show;
@@ -29,7 +29,7 @@ pub mod zone;
 
 mod aggregate;
 mod blocks;
-mod budget;
+mod memory_budget;
 mod select;
 mod transform;
 

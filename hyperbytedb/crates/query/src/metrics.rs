@@ -8,6 +8,6 @@ use metrics::histogram;
 pub const SCAN_SECONDS: &str = "hyperbytedb_chdb_query_seconds";
 
 /// Records a query when the embedded engine has answered it or its reader was dropped.
-pub(crate) fn chdb_query(took: Duration) {
-    histogram!(SCAN_SECONDS).record(took);
+pub(crate) fn record_chdb_query(elapsed: Duration) {
+    histogram!(SCAN_SECONDS).record(elapsed);
 }

@@ -81,7 +81,7 @@ pub struct SelectOutput<'a> {
 impl SelectOutput<'_> {
     /// Counts the rows as they are read.
     #[must_use]
-    pub fn counted(self, rows: Arc<AtomicU64>) -> Self {
+    pub fn with_row_counter(self, rows: Arc<AtomicU64>) -> Self {
         let chunks = self.chunks.inspect(move |chunk| {
             if let Ok(chunk) = chunk {
                 rows.fetch_add(chunk.rows() as u64, Ordering::Relaxed);

@@ -8,7 +8,7 @@ pub(super) mod types;
 
 use chrono_tz::Tz;
 use influxql::ast::{DataType, Expr, Fill, SelectStatement};
-use influxql::{Interval, TimeRange, column_names, deeper, reduce_field, split_condition};
+use influxql::{Interval, TimeRange, column_names, ensure_stack, reduce_field, split_condition};
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -19,13 +19,13 @@ use crate::schema::{SchemaView, TableInfo};
 
 /// A resolved `SELECT`.
 #[derive(Debug, Clone)]
-pub struct Select {
-    pub fields: Vec<Item>,
+pub struct SelectPlan {
+    pub fields: Vec<SelectItem>,
     /// The names of the columns, without `time`.
     pub columns: Vec<String>,
     /// The name of the first column.
     pub time_column: String,
-    pub sources: Vec<Source>,
+    pub sources: Vec<PlanSource>,
     /// The condition without its time range. Every reference has the type of its column, or none.
     pub condition: Option<Expr>,
     pub time: TimeRange,
@@ -40,12 +40,12 @@ pub struct Select {
     pub timezone: Option<Tz>,
     pub ascending: bool,
     /// True if the result is written (`INTO`).
-    pub writes: bool,
+    pub has_target: bool,
 }
 
 /// One item of the select list.
 #[derive(Debug, Clone)]
-pub struct Item {
+pub struct SelectItem {
     pub expr: Expr,
     /// The alias, or the name that InfluxDB generates. Names may still repeat.
     pub name: String,
@@ -55,14 +55,14 @@ pub struct Item {
 
 /// A source of rows.
 #[derive(Debug, Clone)]
-pub enum Source {
-    Table(Table),
-    Subquery(Box<Select>),
+pub enum PlanSource {
+    Table(SourceTable),
+    Subquery(Box<SelectPlan>),
 }
 
 /// A measurement in one retention policy, with the columns that exist in the time range.
 #[derive(Debug, Clone)]
-pub struct Table {
+pub struct SourceTable {
     pub name: TableName,
     pub info: TableInfo,
     /// The length of the policy's shard groups, in nanoseconds.
@@ -78,7 +78,7 @@ pub fn plan(
     select: &SelectStatement,
     schema: &dyn SchemaView,
     context: &QueryContext,
-) -> Result<Select, QueryError> {
+) -> Result<SelectPlan, QueryError> {
     plan_within(select, schema, context, TimeBounds::ALL)
 }
 
@@ -91,7 +91,7 @@ pub fn plan_within(
     schema: &dyn SchemaView,
     context: &QueryContext,
     period: TimeBounds,
-) -> Result<Select, QueryError> {
+) -> Result<SelectPlan, QueryError> {
     influxql::validate_select_at(select, context.now_ns)
         .map_err(|error| QueryError::Invalid(error.to_string()))?;
     let planner = Planner {
@@ -99,7 +99,7 @@ pub fn plan_within(
         context,
         time: period,
     };
-    let range = planner.range(select)?.1;
+    let range = planner.split_time_range(select)?.1;
     let planner = Planner {
         time: TimeBounds {
             min: range.min.max(period.min),
@@ -107,10 +107,10 @@ pub fn plan_within(
         },
         ..planner
     };
-    let mut planned = planner.select(select, true)?;
-    planned.narrow_time(period);
-    check_buckets(&planned, context)?;
-    Ok(planned)
+    let mut select_plan = planner.plan_select(select, true)?;
+    select_plan.narrow_time(period);
+    check_buckets(&select_plan, context)?;
+    Ok(select_plan)
 }
 
 /// The context of the resolution.
@@ -123,7 +123,10 @@ struct Planner<'a> {
 
 impl Planner<'_> {
     /// Splits the condition into its time range and the rest. Time buckets without an upper bound end now.
-    fn range(&self, select: &SelectStatement) -> Result<(Option<Expr>, TimeRange), QueryError> {
+    fn split_time_range(
+        &self,
+        select: &SelectStatement,
+    ) -> Result<(Option<Expr>, TimeRange), QueryError> {
         let now = self.context.now_ns;
         let (condition, mut range) = split_condition(select.condition.as_ref(), now, select.zone())
             .map_err(|error| QueryError::Invalid(error.to_string()))?;
@@ -133,20 +136,24 @@ impl Planner<'_> {
         Ok((condition, range))
     }
 
-    fn select(&self, select: &SelectStatement, outermost: bool) -> Result<Select, QueryError> {
-        let (condition, time) = self.range(select)?;
-        let mut statement = select.clone();
+    fn plan_select(
+        &self,
+        plan_select: &SelectStatement,
+        outermost: bool,
+    ) -> Result<SelectPlan, QueryError> {
+        let (condition, time) = self.split_time_range(plan_select)?;
+        let mut statement = plan_select.clone();
         for field in &mut statement.fields {
             field.expr = reduce_field(&field.expr);
-            call_distinct(&mut field.expr);
+            rewrite_distinct(&mut field.expr);
         }
-        statement.dimensions = select
+        statement.dimensions = plan_select
             .dimensions
             .iter()
             .map(influxql::reduce_dimension)
             .collect();
-        let sources = self.sources(&statement.sources)?;
-        let schema = types::SourceColumns::of(&sources);
+        let sources = self.resolve_sources(&statement.sources)?;
+        let schema = types::SourceColumns::from_sources(&sources);
         for field in &mut statement.fields {
             schema.resolve(&mut field.expr);
         }
@@ -163,8 +170,8 @@ impl Planner<'_> {
         statement
             .fields
             .retain(|field| !matches!(&field.expr, Expr::VarRef { name, .. } if name == "time"));
-        let fields = items(&statement)?;
-        Ok(Select {
+        let fields = select_items(&statement)?;
+        Ok(SelectPlan {
             fields,
             columns: names,
             time_column,
@@ -184,17 +191,17 @@ impl Planner<'_> {
             soffset: statement.soffset,
             timezone: statement.zone(),
             ascending: statement.sort.first().is_none_or(|sort| sort.ascending),
-            writes: statement.target.is_some(),
+            has_target: statement.target.is_some(),
         })
     }
 }
 
-fn items(statement: &SelectStatement) -> Result<Vec<Item>, QueryError> {
+fn select_items(statement: &SelectStatement) -> Result<Vec<SelectItem>, QueryError> {
     statement
         .fields
         .iter()
         .map(|field| {
-            Ok(Item {
+            Ok(SelectItem {
                 expr: field.expr.clone(),
                 name: field.name(),
                 data_type: expression_type(&field.expr, &|_, cast| cast)?,
@@ -215,7 +222,7 @@ fn dimension_keys(statement: &SelectStatement) -> Vec<String> {
 }
 
 /// `DISTINCT x` is the same as `distinct(x)`.
-fn call_distinct(expr: &mut Expr) {
+fn rewrite_distinct(expr: &mut Expr) {
     match expr {
         Expr::Distinct(name) => {
             let name = std::mem::take(name);
@@ -224,12 +231,12 @@ fn call_distinct(expr: &mut Expr) {
                 args: vec![Expr::VarRef { name, cast: None }],
             };
         }
-        Expr::Call { args, .. } => deeper(|| args.iter_mut().for_each(call_distinct)),
-        Expr::Binary { lhs, rhs, .. } => deeper(|| {
-            call_distinct(lhs);
-            call_distinct(rhs);
+        Expr::Call { args, .. } => ensure_stack(|| args.iter_mut().for_each(rewrite_distinct)),
+        Expr::Binary { lhs, rhs, .. } => ensure_stack(|| {
+            rewrite_distinct(lhs);
+            rewrite_distinct(rhs);
         }),
-        Expr::Paren(inner) => deeper(|| call_distinct(inner)),
+        Expr::Paren(inner) => ensure_stack(|| rewrite_distinct(inner)),
         _ => {}
     }
 }
@@ -237,7 +244,7 @@ fn call_distinct(expr: &mut Expr) {
 /// Returns true for aggregates, selectors and transformations, false for functions of a single row.
 #[must_use]
 pub fn is_series_call(expr: &Expr) -> bool {
-    matches!(expr, Expr::Call { name, .. } if MathFunction::named(name).is_none())
+    matches!(expr, Expr::Call { name, .. } if MathFunction::from_name(name).is_none())
 }
 
 /// The arguments of `top(field, …, n)` and `bottom(field, …, n)` between the first and the last: the fields and tags to
@@ -262,10 +269,10 @@ fn tag_name(expr: &Expr) -> Option<String> {
     }
 }
 
-impl Select {
+impl SelectPlan {
     /// The same statement over other sources.
     #[must_use]
-    pub fn with_sources(&self, sources: Vec<Source>) -> Self {
+    pub fn with_sources(&self, sources: Vec<PlanSource>) -> Self {
         Self {
             sources,
             fields: self.fields.clone(),
@@ -296,10 +303,10 @@ impl Select {
     #[must_use]
     pub fn written_tags(&self) -> Vec<String> {
         let mut tags = Vec::new();
-        for item in self.fields.iter().filter(|_| self.writes) {
+        for item in self.fields.iter().filter(|_| self.has_target) {
             item.expr.walk(&mut |expr| {
-                let named = companions(expr).iter().filter_map(tag_name);
-                tags.extend(named.filter(|name| !self.dimensions.contains(name)));
+                let companion_tags = companions(expr).iter().filter_map(tag_name);
+                tags.extend(companion_tags.filter(|name| !self.dimensions.contains(name)));
             });
         }
         tags.sort();
@@ -309,7 +316,7 @@ impl Select {
 }
 
 /// Enforces the bucket limit on a bounded time range. An unbounded range is truncated when it is filled.
-fn check_buckets(select: &Select, context: &QueryContext) -> Result<(), QueryError> {
+fn check_buckets(select: &SelectPlan, context: &QueryContext) -> Result<(), QueryError> {
     let limit = context.buckets_max;
     let Some(interval) = select.interval else {
         return Ok(());
@@ -317,7 +324,7 @@ fn check_buckets(select: &Select, context: &QueryContext) -> Result<(), QueryErr
     if limit == 0 || select.is_raw() || !select.time.has_min {
         return Ok(());
     }
-    let buckets = crate::window::Buckets {
+    let buckets = crate::window::TimeBuckets {
         every: interval.every,
         offset: interval.offset,
         months: interval.months,
@@ -333,7 +340,7 @@ fn check_buckets(select: &Select, context: &QueryContext) -> Result<(), QueryErr
     let count = last.saturating_sub(first).saturating_add(interval.every) / interval.every;
     let count = usize::try_from(count).unwrap_or(0);
     if count > limit {
-        return Err(QueryError::Buckets {
+        return Err(QueryError::BucketLimit {
             buckets: count,
             limit,
         });

@@ -1,6 +1,6 @@
 //! The interface below all InfluxQL operators: read, filter, group, aggregate.
 //!
-//! A [`Scan`] describes the data wanted from one measurement; a [`Reader`] answers it with Arrow batches. There may be
+//! A [`Scan`] describes the data wanted from one measurement; a [`ScanReader`] answers it with Arrow batches. There may be
 //! several readers (embedded ClickHouse for wide scans, a direct one for selective scans). All of them must give the
 //! same result, because they share all operators above this interface.
 
@@ -57,12 +57,12 @@ pub struct Scan {
     /// The tag keys to group by. A key that the measurement lacks yields ''.
     pub dimensions: Vec<String>,
     pub descending: bool,
-    pub output: Output,
+    pub output: ScanOutput,
 }
 
 /// The columns of the result. They follow one string column for each dimension and the Int64 column `time`.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Output {
+pub enum ScanOutput {
     /// The points: a column for each field (null if the point lacks it), then a string column for each tag. Points with
     /// none of `fields` are left out.
     Rows {
@@ -71,22 +71,22 @@ pub enum Output {
         /// The maximum number of rows of each group, counted in scan order.
         limit: Option<u64>,
         /// Rows that the reader may leave out.
-        best: Option<Best>,
+        top_n: Option<TopN>,
     },
     /// One row for each group, or with a window for each bucket in which any call has a value. `time` is the bucket's
     /// start, or `TimeBounds::min` without a window. A call without a value in the bucket is null.
     Aggregates {
-        window: Option<Window>,
-        calls: Vec<Aggregate>,
+        window: Option<BucketInterval>,
+        calls: Vec<AggregateCall>,
     },
 }
 
-impl Output {
+impl ScanOutput {
     /// The text columns (indices count fields first, then tags) that order points with equal times before their series
     /// keys do. As in InfluxDB, these are the columns whose names sort before the first column of another type.
     #[must_use]
-    pub fn texts_in_front(&self) -> Vec<usize> {
-        let Output::Rows { fields, tags, .. } = self else {
+    pub fn leading_text_columns(&self) -> Vec<usize> {
+        let ScanOutput::Rows { fields, tags, .. } = self else {
             return Vec::new();
         };
         let fields = fields
@@ -96,24 +96,24 @@ impl Output {
         let mut columns: Vec<_> = fields.chain(tags).enumerate().collect();
         columns.sort_by_key(|(_, (name, _))| *name);
         let texts = columns.iter().take_while(|(_, (_, is_text))| *is_text);
-        texts.map(|(at, _)| *at).collect()
+        texts.map(|(index, _)| *index).collect()
     }
 }
 
 /// Keeps only the best points of each bucket: those with the greatest (or least) values of a numeric field. Ties are
 /// broken arbitrarily.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Best {
+pub struct TopN {
     /// The index among the fields.
     pub field: usize,
     pub count: usize,
-    pub least: bool,
-    pub window: Option<Window>,
+    pub bottom: bool,
+    pub window: Option<BucketInterval>,
 }
 
 /// `GROUP BY time(every, offset)`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Window {
+pub struct BucketInterval {
     /// In nanoseconds, positive.
     pub every: i64,
     /// In nanoseconds, in `0..every`.
@@ -122,14 +122,14 @@ pub struct Window {
 
 /// One aggregate or selector over one field.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Aggregate {
+pub struct AggregateCall {
     pub function: AggregateFunction,
     pub field: FieldRef,
     /// Adds a nullable Int64 column after this one: the time of the selected point (`First`, `Last`, `Min`, `Max`).
     pub with_time: bool,
 }
 
-impl Named for Aggregate {
+impl Named for AggregateCall {
     fn name(&self) -> &str {
         &self.field.name
     }
@@ -161,7 +161,7 @@ pub enum AggregateFunction {
 impl AggregateFunction {
     /// Returns true if the function needs only constant state, not the values themselves.
     #[must_use]
-    pub fn is_running(self) -> bool {
+    pub fn has_constant_state(self) -> bool {
         !matches!(
             self,
             Self::Median | Self::Percentile(_) | Self::CountDistinct | Self::Mode
@@ -182,21 +182,21 @@ impl Percent {
 
     /// The rank of the percentile in ascending order, rounded as in InfluxDB; `None` if there are too few values.
     #[must_use]
-    pub fn place(self, count: usize) -> Option<usize> {
-        let place = (count as f64 * f64::from_bits(self.0) / 100.0 + 0.5).floor() - 1.0;
-        (place >= 0.0 && place < count as f64).then_some(place as usize)
+    pub fn rank(self, count: usize) -> Option<usize> {
+        let rank = (count as f64 * f64::from_bits(self.0) / 100.0 + 0.5).floor() - 1.0;
+        (rank >= 0.0 && rank < count as f64).then_some(rank as usize)
     }
 
     /// Returns true if the percentile exists once there are enough values.
     #[must_use]
-    pub fn has_values(self) -> bool {
+    pub fn can_have_value(self) -> bool {
         let percent = f64::from_bits(self.0);
         percent > 0.0 && percent <= 100.0
     }
 
     /// Returns true if the percentile exists for any number of values.
     #[must_use]
-    pub fn always_has_a_value(self) -> bool {
+    pub fn always_has_value(self) -> bool {
         (50.0..=100.0).contains(&f64::from_bits(self.0))
     }
 }
@@ -208,7 +208,7 @@ impl fmt::Display for Percent {
 }
 
 /// Batches in order of the dimensions' values (bytewise), then of time (descending if `Scan::descending`). Points with
-/// equal times are ordered by [`Output::texts_in_front`] (also descending, null first in ascending order), then by
+/// equal times are ordered by [`ScanOutput::leading_text_columns`] (also descending, null first in ascending order), then by
 /// their series keys. Field columns are Float64, Int64, UInt64, Utf8 or Boolean.
 pub type Batches = Box<dyn Iterator<Item = Result<RecordBatch, QueryError>> + Send>;
 
@@ -222,13 +222,13 @@ pub struct ScanPlan {
     /// The number of series that match the filter.
     pub series: u64,
     /// The number of series of the measurement.
-    pub series_all: u64,
+    pub total_series: u64,
     pub files: u64,
     pub file_bytes: u64,
     /// The number of sorted runs in memory.
     pub runs: u64,
     /// The number of time ranges in which sources overlap, so that their rows must be merged.
-    pub windows: u64,
+    pub merge_windows: u64,
     /// The approximate number of rows to read.
     pub rows: u64,
     /// The SQL that ClickHouse executes.
@@ -236,7 +236,7 @@ pub struct ScanPlan {
 }
 
 /// Answers scans. Call it only on threads that may block.
-pub trait Reader: Send + Sync {
+pub trait ScanReader: Send + Sync {
     /// Starts a scan.
     ///
     /// # Errors
@@ -246,12 +246,12 @@ pub trait Reader: Send + Sync {
     /// Describes how a scan would be answered, without reading rows; `None` if the measurement does not exist.
     ///
     /// # Errors
-    /// As [`Reader::scan`].
+    /// As [`ScanReader::scan`].
     fn explain(&self, scan: &Scan, context: &QueryContext) -> Result<Option<ScanPlan>, QueryError>;
 
     /// Returns true if scans return no rows because a statement is only planned. Decisions that depend on rows then
     /// assume the usual case.
-    fn only_plans(&self) -> bool {
+    fn is_plan_only(&self) -> bool {
         false
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::error::QueryError;
-use crate::scan_cost::ScanCost;
+use crate::scan_stats::ScanStats;
 
 /// Counts the rows and bytes that executors read for a statement. Bytes are those of the decoded columns, or for files
 /// that ClickHouse reads itself, those of the files.
@@ -16,14 +16,14 @@ pub struct ScanBudget {
     /// The maximum number of rows of one scan.
     rows_max: Option<u64>,
     /// Set when a scan or a result exceeds the limit.
-    too_much: AtomicBool,
+    exceeded: AtomicBool,
     /// The nanoseconds that the statement waited for the client to read.
     waited_ns: AtomicU64,
     /// The start of the statement.
-    began: Option<Instant>,
-    sees_kept: bool,
+    start: Option<Instant>,
+    reads_retained: bool,
     /// The statistics of the request, if the client asked for them.
-    cost: Option<Arc<ScanCost>>,
+    stats: Option<Arc<ScanStats>>,
 }
 
 impl ScanBudget {
@@ -32,72 +32,72 @@ impl ScanBudget {
     pub fn new(rows_max: Option<u64>) -> Self {
         Self {
             rows_max,
-            began: Some(Instant::now()),
+            start: Some(Instant::now()),
             ..Self::default()
         }
     }
 
     /// The start of the statement, if known.
     #[must_use]
-    pub fn began(&self) -> Option<Instant> {
-        self.began
+    pub fn start(&self) -> Option<Instant> {
+        self.start
     }
 
     /// Also adds the rows and bytes read to the statistics of the request.
     #[must_use]
-    pub fn counted(self, cost: Option<Arc<ScanCost>>) -> Self {
-        Self { cost, ..self }
+    pub fn with_stats(self, stats: Option<Arc<ScanStats>>) -> Self {
+        Self { stats, ..self }
     }
 
     /// The statistics of the request, if the client asked for them.
     #[must_use]
-    pub fn cost(&self) -> Option<&ScanCost> {
-        self.cost.as_deref()
+    pub fn stats(&self) -> Option<&ScanStats> {
+        self.stats.as_deref()
     }
 
     /// The budget of a continuous query, which also reads points retained for it beyond the retention policy.
     #[must_use]
-    pub fn of_kept() -> Self {
+    pub fn for_continuous_query() -> Self {
         Self {
-            sees_kept: true,
+            reads_retained: true,
             ..Self::new(None)
         }
     }
 
     /// Returns true if the statement reads points that are retained for continuous queries.
     #[must_use]
-    pub fn sees_kept(&self) -> bool {
-        self.sees_kept
+    pub fn reads_retained(&self) -> bool {
+        self.reads_retained
     }
 
     /// Must be called before a scan reads and returns about `rows` rows.
     ///
     /// # Errors
-    /// [`QueryError::TooLong`] if these exceed the limit. The caller must then stop.
+    /// [`QueryError::ScanLimit`] if these exceed the limit. The caller must then stop.
     pub fn check(&self, rows: u64) -> Result<(), QueryError> {
         if self.rows_max.is_some_and(|limit| rows > limit) {
-            self.give_up();
-            return Err(QueryError::TooLong);
+            self.mark_exceeded();
+            return Err(QueryError::ScanLimit);
         }
         Ok(())
     }
 
     /// Marks the statement as exceeding the limit.
-    pub fn give_up(&self) {
-        self.too_much.store(true, Ordering::Relaxed);
+    pub fn mark_exceeded(&self) {
+        self.exceeded.store(true, Ordering::Relaxed);
     }
 
     #[must_use]
-    pub fn is_too_much(&self) -> bool {
-        self.too_much.load(Ordering::Relaxed)
+    pub fn is_exceeded(&self) -> bool {
+        self.exceeded.load(Ordering::Relaxed)
     }
 
     /// Counts rows and bytes that were read.
     pub fn add(&self, rows: u64, bytes: u64) {
         self.rows.fetch_add(rows, Ordering::Relaxed);
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        if let Some(cost) = &self.cost {
-            cost.add(rows, bytes);
+        if let Some(stats) = &self.stats {
+            stats.add(rows, bytes);
         }
     }
 
@@ -129,12 +129,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn too_many_rows_are_refused_before_they_are_read() {
+    fn check_rejects_scan_over_row_limit() {
         let budget = ScanBudget::new(Some(10));
         assert_eq!(budget.check(10), Ok(()));
-        assert!(!budget.is_too_much());
-        assert_eq!(budget.check(11), Err(QueryError::TooLong));
-        assert!(budget.is_too_much());
+        assert!(!budget.is_exceeded());
+        assert_eq!(budget.check(11), Err(QueryError::ScanLimit));
+        assert!(budget.is_exceeded());
         assert_eq!(ScanBudget::new(None).check(u64::MAX), Ok(()));
     }
 }

@@ -42,17 +42,17 @@ impl TableInfo {
     /// The resolved type of a field.
     #[must_use]
     pub fn field_type(&self, name: &str) -> Option<FieldType> {
-        let found = self
+        let index = self
             .fields
             .binary_search_by(|(field, _)| field.as_str().cmp(name));
-        Some(self.fields[found.ok()?].1)
+        Some(self.fields[index.ok()?].1)
     }
 
     /// Returns true if a field also has this type, in addition to its resolved type.
     #[must_use]
-    pub fn has_also(&self, name: &str, wanted: DataType) -> bool {
+    pub fn has_other_type(&self, name: &str, data_type: DataType) -> bool {
         let mut others = self.other_types.iter();
-        others.any(|(field, own)| field == name && column_type(*own) == wanted)
+        others.any(|(field, field_type)| field == name && column_type(*field_type) == data_type)
     }
 }
 
@@ -61,7 +61,7 @@ pub type Tag<'a> = (Cow<'a, str>, Cow<'a, str>);
 
 /// Selects series of a measurement.
 #[derive(Debug, Clone, Copy)]
-pub struct Selection<'a> {
+pub struct SeriesSelection<'a> {
     pub filter: &'a SeriesFilter,
     /// Only series with a point in this time range.
     pub time: Option<TimeBounds>,
@@ -69,10 +69,10 @@ pub struct Selection<'a> {
     pub policy: Option<&'a str>,
 }
 
-impl<'a> Selection<'a> {
+impl<'a> SeriesSelection<'a> {
     /// Selects series by their tags alone.
     #[must_use]
-    pub fn of(filter: &'a SeriesFilter) -> Self {
+    pub fn new(filter: &'a SeriesFilter) -> Self {
         Self {
             filter,
             time: None,
@@ -112,12 +112,12 @@ pub trait SchemaView: Send + Sync {
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
+        selection: SeriesSelection<'_>,
         limit: usize,
         visit: &mut dyn FnMut(&[Tag<'_>]) -> bool,
     ) -> Result<(), QueryError>;
     /// The number of series over all measurements of all databases.
-    fn series_in_all(&self) -> u64;
+    fn total_series(&self) -> u64;
     /// The number of selected series. A series that several policies share counts once.
     ///
     /// # Errors
@@ -126,7 +126,7 @@ pub trait SchemaView: Send + Sync {
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
+        selection: SeriesSelection<'_>,
     ) -> Result<usize, QueryError>;
     /// The tag keys that occur in the selected series.
     ///
@@ -136,7 +136,7 @@ pub trait SchemaView: Send + Sync {
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
+        selection: SeriesSelection<'_>,
     ) -> Result<Vec<String>, QueryError>;
     /// Calls `visit` for each pair of a matching tag key and a matching value in the selected series, in order.
     ///
@@ -146,7 +146,7 @@ pub trait SchemaView: Send + Sync {
         &self,
         database: &str,
         measurement: &str,
-        wanted: &TagValuesWanted<'_>,
+        request: &TagValuesRequest<'_>,
         visit: &mut dyn FnMut(&str, &str),
     ) -> Result<(), QueryError>;
     /// The number of distinct values that the matching tag keys have in the selected series.
@@ -157,16 +157,16 @@ pub trait SchemaView: Send + Sync {
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
-        has_key: &dyn Fn(&str) -> bool,
+        selection: SeriesSelection<'_>,
+        key_filter: &dyn Fn(&str) -> bool,
     ) -> Result<usize, QueryError>;
 }
 
 /// Selects tag values.
-pub struct TagValuesWanted<'a> {
-    pub selection: Selection<'a>,
-    pub has_key: &'a dyn Fn(&str) -> bool,
-    pub passes: &'a dyn Fn(&str) -> bool,
+pub struct TagValuesRequest<'a> {
+    pub selection: SeriesSelection<'a>,
+    pub key_filter: &'a dyn Fn(&str) -> bool,
+    pub value_filter: &'a dyn Fn(&str) -> bool,
     /// The number of values to skip.
     pub offset: usize,
     pub limit: usize,

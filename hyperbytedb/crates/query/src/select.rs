@@ -14,23 +14,23 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use influxql::ast::{DataType, Expr, Fill};
-use influxql::deeper;
+use influxql::ensure_stack;
 
-use self::call::{Grouping, Groups, Node, evaluate_leaves};
-use self::fill::default_nulls;
-use self::functions::{Builder, is_selector, result_type};
-use self::source::{ScanContext, Want};
-use crate::aggregate::{Ending, Filling};
-use crate::blocks::{Block, Blocks, GroupKey, Series};
-use crate::budget::Budget;
+use self::call::{CallNode, GroupStream, Grouping, evaluate_leaves};
+use self::fill::fill_nulls;
+use self::functions::{CallBuilder, is_selector, result_type};
+use self::source::{ColumnRequest, ScanContext};
+use crate::aggregate::{EndOfOutput, FillState};
+use crate::blocks::{Block, Blocks, GroupKey, GroupSeries};
 use crate::context::QueryContext;
 use crate::distinct::{DistinctList, Named};
 use crate::error::QueryError;
 use crate::expression::Expression;
 use crate::expression::column::Column;
+use crate::memory_budget::MemoryBudget;
 use crate::output::{Chunks, SeriesChunk, SeriesKey};
-use crate::plan::{Select, companions, is_series_call};
-use crate::scan::{Reader, TimeBounds};
+use crate::plan::{SelectPlan, companions, is_series_call};
+use crate::scan::{ScanReader, TimeBounds};
 use crate::window::MAX_TIME;
 pub(crate) use subquery::subquery_rows;
 
@@ -48,16 +48,16 @@ pub struct SelectScope {
 }
 
 /// Runs the outermost `SELECT`; `columns` are the names of its columns, starting with the time.
-pub fn outermost<'a>(
-    select: &Select,
+pub fn run_outermost<'a>(
+    select: &SelectPlan,
     columns: &Arc<Vec<String>>,
-    reader: &'a dyn Reader,
+    reader: &'a dyn ScanReader,
     context: &'a QueryContext,
 ) -> Result<Chunks<'a>, QueryError> {
     let scans = ScanContext {
         reader,
         context,
-        budget: Budget::new(context),
+        budget: MemoryBudget::new(context),
     };
     let mut scope = SelectScope {
         time: bounded_start(select, context),
@@ -75,7 +75,7 @@ pub fn outermost<'a>(
     let mut last: Option<Arc<SeriesKey>> = None;
     Ok(Box::new(blocks.map(move |block| {
         let block = block?;
-        let same = last.as_ref().filter(|key| {
+        let previous_key = last.as_ref().filter(|key| {
             key.name == block.key.name
                 && key
                     .tags
@@ -83,7 +83,7 @@ pub fn outermost<'a>(
                     .map(|(_, value)| value)
                     .eq(&block.key.values)
         });
-        let key = match same {
+        let key = match previous_key {
             Some(key) => Arc::clone(key),
             None => Arc::new(SeriesKey {
                 name: block.key.name.clone(),
@@ -106,7 +106,7 @@ pub fn outermost<'a>(
 
 /// The time range of a `SELECT`. If it has no start and the number of buckets is limited, the start moves to where only
 /// the allowed number of buckets remains.
-fn bounded_start(select: &Select, context: &QueryContext) -> TimeBounds {
+fn bounded_start(select: &SelectPlan, context: &QueryContext) -> TimeBounds {
     let mut time = TimeBounds {
         min: select.time.min,
         max: select.time.max,
@@ -118,37 +118,37 @@ fn bounded_start(select: &Select, context: &QueryContext) -> TimeBounds {
         && !select.is_raw()
     {
         let buckets = i64::try_from(context.buckets_max).unwrap_or(i64::MAX);
-        let reach = interval.every.saturating_mul(buckets.saturating_sub(1));
-        let into = time.max.saturating_sub(1).saturating_sub(interval.offset);
+        let span = interval.every.saturating_mul(buckets.saturating_sub(1));
+        let shifted = time.max.saturating_sub(1).saturating_sub(interval.offset);
         let last = time
             .max
             .saturating_sub(1)
-            .saturating_sub(into.rem_euclid(interval.every));
-        time.min = last.saturating_sub(reach).max(time.min);
+            .saturating_sub(shifted.rem_euclid(interval.every));
+        time.min = last.saturating_sub(span).max(time.min);
     }
     time
 }
 
 /// Runs a `SELECT`. The blocks have one column for each of its columns.
 pub fn run<'a>(
-    select: &Select,
+    select: &SelectPlan,
     scope: &SelectScope,
     scans: &ScanContext<'a>,
 ) -> Result<Blocks<'a>, QueryError> {
     if select.is_raw() {
-        raw::rows(select, scope, scans)
+        raw::run_raw(select, scope, scans)
     } else {
-        functions(select, scope, scans)
+        run_functions(select, scope, scans)
     }
 }
 
 /// The select list, plus the columns that functions with companions add. `INTO` writes the companions as tags, so they
 /// come last.
-fn output_expressions(select: &Select) -> Vec<Expr> {
+fn output_expressions(select: &SelectPlan) -> Vec<Expr> {
     let mut out = Vec::new();
     for item in &select.fields {
         out.push(item.expr.clone());
-        if select.writes {
+        if select.has_target {
             continue;
         }
         out.extend(companions(&item.expr).iter().cloned());
@@ -161,18 +161,18 @@ fn output_expressions(select: &Select) -> Vec<Expr> {
 }
 
 /// The distinct references in some expressions, without those inside series functions if `outside_calls`.
-fn references(exprs: &[Expr], outside_calls: bool) -> DistinctList<Want> {
-    let mut wants = DistinctList::default();
+fn references(exprs: &[Expr], outside_calls: bool) -> DistinctList<ColumnRequest> {
+    let mut columns = DistinctList::default();
     for expr in exprs {
-        collect_references(expr, outside_calls, &mut wants);
+        collect_references(expr, outside_calls, &mut columns);
     }
-    wants
+    columns
 }
 
-fn collect_references(expr: &Expr, outside_calls: bool, wants: &mut DistinctList<Want>) {
+fn collect_references(expr: &Expr, outside_calls: bool, columns: &mut DistinctList<ColumnRequest>) {
     match expr {
         Expr::VarRef { name, cast } => {
-            wants.insert(Want {
+            columns.insert(ColumnRequest {
                 name: name.clone(),
                 data_type: *cast,
                 hidden: false,
@@ -181,14 +181,14 @@ fn collect_references(expr: &Expr, outside_calls: bool, wants: &mut DistinctList
         Expr::Call { .. } if outside_calls && is_series_call(expr) => {}
         Expr::Call { args, .. } => {
             for arg in args {
-                deeper(|| collect_references(arg, outside_calls, wants));
+                ensure_stack(|| collect_references(arg, outside_calls, columns));
             }
         }
         Expr::Binary { lhs, rhs, .. } => {
-            deeper(|| collect_references(lhs, outside_calls, wants));
-            deeper(|| collect_references(rhs, outside_calls, wants));
+            ensure_stack(|| collect_references(lhs, outside_calls, columns));
+            ensure_stack(|| collect_references(rhs, outside_calls, columns));
         }
-        Expr::Paren(inner) => deeper(|| collect_references(inner, outside_calls, wants)),
+        Expr::Paren(inner) => ensure_stack(|| collect_references(inner, outside_calls, columns)),
         _ => {}
     }
 }
@@ -228,22 +228,22 @@ fn extract_calls(expr: &Expr, calls: &mut DistinctList<Expr>) -> Expr {
             name: name.clone(),
             args: args
                 .iter()
-                .map(|arg| deeper(|| extract_calls(arg, calls)))
+                .map(|arg| ensure_stack(|| extract_calls(arg, calls)))
                 .collect(),
         },
         Expr::Binary { op, lhs, rhs } => Expr::Binary {
             op: *op,
-            lhs: Box::new(deeper(|| extract_calls(lhs, calls))),
-            rhs: Box::new(deeper(|| extract_calls(rhs, calls))),
+            lhs: Box::new(ensure_stack(|| extract_calls(lhs, calls))),
+            rhs: Box::new(ensure_stack(|| extract_calls(rhs, calls))),
         },
-        Expr::Paren(inner) => Expr::Paren(Box::new(deeper(|| extract_calls(inner, calls)))),
+        Expr::Paren(inner) => Expr::Paren(Box::new(ensure_stack(|| extract_calls(inner, calls)))),
         other => other.clone(),
     }
 }
 
 /// Turns the values of a group's functions into result rows.
-struct Finish {
-    nodes: Vec<Node>,
+struct RowAssembler {
+    nodes: Vec<CallNode>,
     types: Vec<Option<DataType>>,
     outputs: Vec<Expression>,
     /// The number of trailing outputs that are written as tags.
@@ -252,11 +252,11 @@ struct Finish {
     offset: u64,
     fill: Fill,
     ascending: bool,
-    budget: Budget,
+    budget: MemoryBudget,
 }
 
-fn functions<'a>(
-    select: &Select,
+fn run_functions<'a>(
+    select: &SelectPlan,
     scope: &SelectScope,
     scans: &ScanContext<'a>,
 ) -> Result<Blocks<'a>, QueryError> {
@@ -268,23 +268,23 @@ fn functions<'a>(
         .collect();
     let mut aux = references(&expressions, true);
     add_top_tags(&calls, &mut aux);
-    let mut builder = Builder {
+    let mut builder = CallBuilder {
         leaves: DistinctList::default(),
         aux: aux.to_vec(),
-        selector: calls.len() == 1 && is_selector(&calls[0]),
+        is_lone_selector: calls.len() == 1 && is_selector(&calls[0]),
         fill: scope.fill,
         timezone: select.timezone,
         interval: scope.interval,
         ascending: scope.ascending,
     };
-    let nodes: Vec<Node> = calls
+    let nodes: Vec<CallNode> = calls
         .iter()
-        .map(|call| builder.call(call, scope.time))
+        .map(|call| builder.build_call(call, scope.time))
         .collect::<Result<_, _>>()?;
     let types: Vec<Option<DataType>> = calls
         .iter()
         .map(result_type)
-        .chain(aux.iter().map(|want| Ok(want.data_type)))
+        .chain(aux.iter().map(|column| Ok(column.data_type)))
         .collect::<Result<_, _>>()?;
     let outputs = rewritten
         .iter()
@@ -292,7 +292,7 @@ fn functions<'a>(
             Expression::select(expr, &mut |name, cast| {
                 let call = parse_placeholder(name).filter(|call| *call < calls.len());
                 call.or_else(|| {
-                    let index = aux.find(name, |want| want.data_type == cast);
+                    let index = aux.find(name, |column| column.data_type == cast);
                     index.map(|index| calls.len() + index)
                 })
             })
@@ -302,19 +302,19 @@ fn functions<'a>(
         dimensions: scope.dimensions.clone(),
         ascending: scope.ascending,
         interval: scope.interval,
-        ending: ending(&calls, scope),
+        end_state: initial_end_state(&calls, scope),
         groups: scope.groups.clone(),
     };
     let leaves = &builder.leaves;
-    let first = match aux.is_empty() {
-        true => first_buckets::groups(select, scope, &nodes, leaves, &grouping, scans)?,
+    let first_groups = match aux.is_empty() {
+        true => first_buckets::compute_groups(select, scope, &nodes, leaves, &grouping, scans)?,
         false => None,
     };
-    let groups: Groups<'a> = match first {
+    let groups: GroupStream<'a> = match first_groups {
         Some(groups) => Box::new(groups.into_iter().map(Ok)),
         None => evaluate_leaves(select, leaves, &aux, &grouping, scans)?,
     };
-    let finish = Finish {
+    let assembler = RowAssembler {
         nodes,
         types,
         outputs,
@@ -327,7 +327,7 @@ fn functions<'a>(
     };
     Ok(Box::new(groups.filter_map(move |group| {
         let block = group.and_then(|group| {
-            let rows = finish.rows(&group.leaves)?;
+            let rows = assembler.rows(&group.leaves)?;
             Ok(rows.map(|(times, columns)| Block {
                 key: group.key,
                 times: times.into(),
@@ -339,48 +339,48 @@ fn functions<'a>(
 }
 
 /// Only `percentile()` can return no value for a bucket with rows.
-fn ending(calls: &[Expr], scope: &SelectScope) -> Ending {
+fn initial_end_state(calls: &[Expr], scope: &SelectScope) -> EndOfOutput {
     match calls {
         [Expr::Call { name, .. }] if name == "percentile" => {
             if scope.interval.is_none() || scope.fill == Fill::None {
-                Ending::AfterRows { pending: false }
+                EndOfOutput::AfterRows { pending: false }
             } else {
-                Ending::Filled(Filling::new(scope.fill == Fill::Linear))
+                EndOfOutput::Filled(FillState::new(scope.fill == Fill::Linear))
             }
         }
-        _ => Ending::Never,
+        _ => EndOfOutput::Never,
     }
 }
 
 /// Adds the tags of `top(field, tag, n)`: the function needs them even if the result does not show them. As in InfluxDB,
 /// a tag that a subquery does not return still keeps its values apart, and is shown as null.
-fn add_top_tags(calls: &[Expr], aux: &mut DistinctList<Want>) {
-    for want in calls
+fn add_top_tags(calls: &[Expr], aux: &mut DistinctList<ColumnRequest>) {
+    for column in calls
         .iter()
         .flat_map(|call| references(companions(call), false).into_vec())
     {
-        let hidden = Want::hidden(&want.name);
-        let is_unknown = want.data_type.is_none();
-        for want in [Some(want), is_unknown.then_some(hidden)]
+        let hidden = ColumnRequest::hidden(&column.name);
+        let is_unknown = column.data_type.is_none();
+        for column in [Some(column), is_unknown.then_some(hidden)]
             .into_iter()
             .flatten()
         {
-            aux.insert(want);
+            aux.insert(column);
         }
     }
 }
 
-impl Finish {
+impl RowAssembler {
     /// The result rows of a group, or `None` if there are none.
     #[allow(clippy::type_complexity)]
-    fn rows(&self, leaves: &[Series]) -> Result<Option<(Vec<i64>, Vec<Column>)>, QueryError> {
-        let (offset, limit) = self.page();
+    fn rows(&self, leaves: &[GroupSeries]) -> Result<Option<(Vec<i64>, Vec<Column>)>, QueryError> {
+        let (offset, limit) = self.offset_and_limit();
         let mut series = Vec::with_capacity(self.nodes.len());
         for node in &self.nodes {
-            let one = node.evaluate(leaves, offset.saturating_add(limit), &self.budget)?;
-            series.push(one.slice(offset, limit));
+            let values = node.evaluate(leaves, offset.saturating_add(limit), &self.budget)?;
+            series.push(values.slice(offset, limit));
         }
-        let (times, columns) = merge::merge(series, self.ascending)?;
+        let (times, columns) = merge::join_by_time(series, self.ascending)?;
         if times.is_empty() {
             return Ok(None);
         }
@@ -394,25 +394,25 @@ impl Finish {
                     (Column::Null(_), None) => return Ok(column.clone()),
                     _ => column.clone(),
                 };
-                default_nulls(column, self.fill)
+                fill_nulls(column, self.fill)
             })
             .collect::<Result<Vec<_>, _>>()?;
         // `fill()` does not apply to tags that a point lacks.
-        let (shown, tags) = self
+        let (fields, tags) = self
             .outputs
             .split_at(self.outputs.len() - self.written_tags);
-        let shown = shown
+        let fields = fields
             .iter()
             .map(|output| output.evaluate(&filled, times.len()));
         let tags = tags
             .iter()
             .map(|output| output.evaluate(&columns, times.len()));
-        let outputs = shown.chain(tags).collect();
+        let outputs = fields.chain(tags).collect();
         Ok(Some((times, outputs)))
     }
 
     /// The number of rows to skip and the maximum number of rows to return, for each function.
-    fn page(&self) -> (usize, usize) {
+    fn offset_and_limit(&self) -> (usize, usize) {
         let rows = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
         match self.limit {
             0 => (rows(self.offset), usize::MAX),
@@ -422,7 +422,7 @@ impl Finish {
 }
 
 /// The intersection of both time ranges. Time buckets without an upper bound end now.
-fn intersect(select: &Select, outer: TimeBounds, context: &QueryContext) -> TimeBounds {
+fn intersect_time(select: &SelectPlan, outer: TimeBounds, context: &QueryContext) -> TimeBounds {
     let mut time = TimeBounds {
         min: select.time.min.max(outer.min),
         max: select.time.max.min(outer.max),

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use influxql::ast::{Expr, Measurement, MeasurementName, Source, Statement};
 use influxql::{TimeRange, split_condition};
-use points::duration::go_duration;
+use points::duration::format_go_duration;
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -19,13 +19,13 @@ use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::compile_regex;
 use crate::expression::value::Value;
 use crate::output::{SeriesChunk, SeriesKey};
-use crate::plan::sources::place;
-use crate::read::SERIES_FOUND;
+use crate::plan::sources::resolve_policy;
+use crate::read::SERIES_PER_COST_UNIT;
 use crate::scan::TimeBounds;
 use crate::schema::{PolicyInfo, SchemaView};
 
 /// The context of a `SHOW` statement.
-pub(super) struct Show<'a> {
+pub(super) struct ShowContext<'a> {
     pub schema: &'a dyn SchemaView,
     pub context: &'a QueryContext,
 }
@@ -56,11 +56,11 @@ pub fn execute(
     schema: &dyn SchemaView,
     context: &QueryContext,
 ) -> Result<Vec<SeriesChunk>, QueryError> {
-    let show = Show { schema, context };
+    let show = ShowContext { schema, context };
     if shows_series(statement) {
         schema.await_deletes();
-        let series = schema.series_in_all();
-        context.scan_budget.check(series / SERIES_FOUND)?;
+        let series = schema.total_series();
+        context.scan_budget.check(series / SERIES_PER_COST_UNIT)?;
     }
     Ok(match statement {
         Statement::ShowDatabases => show.databases(),
@@ -77,12 +77,12 @@ pub fn execute(
         Statement::ShowTagKeyCardinality(statement) => show.tag_key_cardinality(statement)?,
         Statement::ShowFieldKeyCardinality(statement) => show.field_key_cardinality(statement)?,
         Statement::ShowTagValuesCardinality(statement) => show.tag_values_cardinality(statement)?,
-        other => return Err(QueryError::misplaced(other)),
+        other => return Err(QueryError::wrong_executor(other)),
     })
 }
 
 /// Builds the rows of a result without times.
-pub(super) fn chunk(name: &str, columns: &[&str], values: Vec<Column>) -> SeriesChunk {
+pub(super) fn result_chunk(name: &str, columns: &[&str], values: Vec<Column>) -> SeriesChunk {
     SeriesChunk {
         key: Arc::new(SeriesKey {
             name: name.to_owned(),
@@ -94,12 +94,12 @@ pub(super) fn chunk(name: &str, columns: &[&str], values: Vec<Column>) -> Series
     }
 }
 
-pub(super) fn strings<'s>(texts: impl IntoIterator<Item = &'s str>) -> Column {
+pub(super) fn string_column<'s>(texts: impl IntoIterator<Item = &'s str>) -> Column {
     Column::String(arrow_array::StringArray::from_iter_values(texts))
 }
 
 /// Applies `LIMIT` and `OFFSET`. A limit of 0 means no limit.
-fn page<T>(mut items: Vec<T>, limit: u64, offset: u64) -> Vec<T> {
+fn paginate<T>(mut items: Vec<T>, limit: u64, offset: u64) -> Vec<T> {
     let offset = usize::try_from(offset).unwrap_or(usize::MAX);
     items.drain(..offset.min(items.len()));
     if limit > 0 {
@@ -109,7 +109,7 @@ fn page<T>(mut items: Vec<T>, limit: u64, offset: u64) -> Vec<T> {
 }
 
 /// The number of items to compute for a page, including the skipped ones.
-fn most(limit: u64, offset: u64) -> usize {
+fn page_end(limit: u64, offset: u64) -> usize {
     match limit {
         0 => usize::MAX,
         limit => usize::try_from(limit.saturating_add(offset)).unwrap_or(usize::MAX),
@@ -117,7 +117,7 @@ fn most(limit: u64, offset: u64) -> usize {
 }
 
 /// The time range of a condition; `None` if the condition does not restrict the time.
-fn bounds(range: TimeRange) -> Option<TimeBounds> {
+fn time_bounds(range: TimeRange) -> Option<TimeBounds> {
     (range.has_min || range.has_max).then_some(TimeBounds {
         min: range.min,
         max: range.max,
@@ -125,67 +125,69 @@ fn bounds(range: TimeRange) -> Option<TimeBounds> {
 }
 
 /// Measurements by name or pattern; all measurements if none is given.
-pub(super) enum Names {
+pub(super) enum MeasurementFilter {
     All,
-    Some(Vec<Name>),
+    AnyOf(Vec<NameMatcher>),
 }
 
-pub(super) enum Name {
-    Is(String),
-    Matches(regex::Regex),
+pub(super) enum NameMatcher {
+    Exact(String),
+    Regex(regex::Regex),
 }
 
-impl Names {
-    fn of<'s>(measurements: impl Iterator<Item = &'s Measurement>) -> Result<Names, QueryError> {
+impl MeasurementFilter {
+    fn new<'s>(
+        measurements: impl Iterator<Item = &'s Measurement>,
+    ) -> Result<MeasurementFilter, QueryError> {
         let mut names = Vec::new();
         for measurement in measurements {
             names.push(match &measurement.name {
-                MeasurementName::Name(name) => Name::Is(name.clone()),
-                MeasurementName::Regex(pattern) => Name::Matches(compile_regex(pattern)?),
-                MeasurementName::BackReference => Name::Is(String::new()),
+                MeasurementName::Name(name) => NameMatcher::Exact(name.clone()),
+                MeasurementName::Regex(pattern) => NameMatcher::Regex(compile_regex(pattern)?),
+                MeasurementName::BackReference => NameMatcher::Exact(String::new()),
             });
         }
         Ok(if names.is_empty() {
-            Names::All
+            MeasurementFilter::All
         } else {
-            Names::Some(names)
+            MeasurementFilter::AnyOf(names)
         })
     }
 
     /// The names in order, or `None` if there are patterns among them.
-    fn exact(&self) -> Option<BTreeSet<&str>> {
-        let Names::Some(names) = self else {
+    fn exact_names(&self) -> Option<BTreeSet<&str>> {
+        let MeasurementFilter::AnyOf(names) = self else {
             return None;
         };
         let exact = names.iter().map(|name| match name {
-            Name::Is(text) => Some(text.as_str()),
-            Name::Matches(_) => None,
+            NameMatcher::Exact(text) => Some(text.as_str()),
+            NameMatcher::Regex(_) => None,
         });
         exact.collect()
     }
 
     fn contains(&self, name: &str) -> bool {
         match self {
-            Names::All => true,
-            Names::Some(names) => names.iter().any(|one| match one {
-                Name::Is(text) => text == name,
-                Name::Matches(pattern) => pattern.is_match(name),
+            MeasurementFilter::All => true,
+            MeasurementFilter::AnyOf(names) => names.iter().any(|matcher| match matcher {
+                NameMatcher::Exact(text) => text == name,
+                NameMatcher::Regex(pattern) => pattern.is_match(name),
             }),
         }
     }
 }
 
-fn measurements_of(sources: &[Source]) -> impl Iterator<Item = &Measurement> {
+fn source_measurements(sources: &[Source]) -> impl Iterator<Item = &Measurement> {
     sources.iter().filter_map(|source| match source {
         Source::Measurement(measurement) => Some(measurement),
         Source::Subquery(_) => None,
     })
 }
 
-impl Show<'_> {
+impl ShowContext<'_> {
     /// The database of the `ON` clause, or that of the request.
-    fn database(&self, on: Option<&str>) -> Result<String, QueryError> {
-        let name = on.filter(|name| !name.is_empty());
+    fn database(&self, on_database: Option<&str>) -> Result<String, QueryError> {
+        let name = on_database.filter(|name| !name.is_empty());
         let name = name.unwrap_or(&self.context.database);
         if name.is_empty() {
             return Err(QueryError::DatabaseRequired);
@@ -193,8 +195,8 @@ impl Show<'_> {
         Ok(name.to_owned())
     }
 
-    fn existing_database(&self, on: Option<&str>) -> Result<String, QueryError> {
-        let name = self.database(on)?;
+    fn existing_database(&self, on_database: Option<&str>) -> Result<String, QueryError> {
+        let name = self.database(on_database)?;
         match self.schema.policies(&name) {
             Some(_) => Ok(name),
             None => Err(QueryError::DatabaseNotFound(name)),
@@ -202,12 +204,19 @@ impl Show<'_> {
     }
 
     /// The database and policy of the first measurement in the statement, or the defaults.
-    fn policy(&self, on: Option<&str>, sources: &[Source]) -> Result<(String, String), QueryError> {
-        let mut measurement = measurements_of(sources).next().cloned().unwrap_or_default();
+    fn policy(
+        &self,
+        on_database: Option<&str>,
+        sources: &[Source],
+    ) -> Result<(String, String), QueryError> {
+        let mut measurement = source_measurements(sources)
+            .next()
+            .cloned()
+            .unwrap_or_default();
         if measurement.database.is_none() {
-            measurement.database = Some(self.database(on)?);
+            measurement.database = Some(self.database(on_database)?);
         }
-        place(&measurement, self.schema, self.context)
+        resolve_policy(&measurement, self.schema, self.context)
     }
 
     /// The retention policy that the statement's measurements name, to which the lists are then restricted. `None` if
@@ -217,38 +226,47 @@ impl Show<'_> {
         database: &str,
         sources: &[Source],
     ) -> Result<Option<String>, QueryError> {
-        let named = measurements_of(sources).filter_map(|one| one.retention_policy.as_deref());
-        let named: BTreeSet<&str> = named.filter(|name| !name.is_empty()).collect();
+        let policy_names = source_measurements(sources)
+            .filter_map(|measurement| measurement.retention_policy.as_deref());
+        let policy_names: BTreeSet<&str> = policy_names.filter(|name| !name.is_empty()).collect();
         let policies = self.schema.policies(database).unwrap_or_default();
         let missing = |name: &&&str| !policies.iter().any(|policy| policy.name == **name);
-        if let Some(missing) = named.iter().find(missing) {
+        if let Some(missing) = policy_names.iter().find(missing) {
             return Err(QueryError::PolicyNotFound((*missing).to_owned()));
         }
-        Ok(match named.len() {
-            1 => named.first().map(|name| (*name).to_owned()),
+        Ok(match policy_names.len() {
+            1 => policy_names.first().map(|name| (*name).to_owned()),
             _ => None,
         })
     }
 
     /// The existing measurements that match, in one policy or in any, sorted. Exact names are looked up directly,
     /// because listing every measurement may take long.
-    fn named(&self, database: &str, policy: Option<&str>, wanted: &Names) -> Vec<String> {
-        if let Some(mut exact) = wanted.exact() {
+    fn matching_measurements(
+        &self,
+        database: &str,
+        policy: Option<&str>,
+        filter: &MeasurementFilter,
+    ) -> Vec<String> {
+        if let Some(mut exact) = filter.exact_names() {
             exact.retain(|name| self.schema.has_measurement(database, policy, name));
             return exact.into_iter().map(str::to_owned).collect();
         }
         let mut names = self.schema.measurements(database, policy);
-        names.retain(|name| wanted.contains(name));
+        names.retain(|name| filter.contains(name));
         names
     }
 
-    fn split(&self, condition: Option<&Expr>) -> Result<(Option<Expr>, TimeRange), QueryError> {
+    fn split_time_range(
+        &self,
+        condition: Option<&Expr>,
+    ) -> Result<(Option<Expr>, TimeRange), QueryError> {
         split_condition(condition, self.context.now_ns, None)
             .map_err(|error| QueryError::Invalid(error.to_string()))
     }
 
     /// The condition of a statement that does not accept conditions on time.
-    fn timeless(
+    fn condition_without_time(
         &self,
         condition: Option<&Expr>,
         statement: &str,
@@ -258,36 +276,39 @@ impl Show<'_> {
                 "{statement} doesn't support time in WHERE clause"
             )));
         }
-        Ok(self.split(condition)?.0)
+        Ok(self.split_time_range(condition)?.0)
     }
 
     fn databases(&self) -> Vec<SeriesChunk> {
         let mut names = self.schema.databases();
-        names.retain(|name| self.context.asker.sees(name));
+        names.retain(|name| self.context.access.can_list(name));
         // Without databases, the result consists of the heading alone.
         let columns = match names.is_empty() {
             true => Vec::new(),
-            false => vec![strings(names.iter().map(String::as_str))],
+            false => vec![string_column(names.iter().map(String::as_str))],
         };
-        vec![chunk("databases", &["name"], columns)]
+        vec![result_chunk("databases", &["name"], columns)]
     }
 
-    fn policies(&self, on: Option<&str>) -> Result<Vec<SeriesChunk>, QueryError> {
-        let database = self.database(on)?;
+    fn policies(&self, on_database: Option<&str>) -> Result<Vec<SeriesChunk>, QueryError> {
+        let database = self.database(on_database)?;
         let policies = self
             .schema
             .policies(&database)
             .ok_or(QueryError::DatabaseNotFound(database))?;
         let durations: Vec<String> = policies
             .iter()
-            .map(|p| go_duration(p.duration_ns))
+            .map(|p| format_go_duration(p.duration_ns))
             .collect();
         let shards: Vec<String> = policies
             .iter()
-            .map(|p| go_duration(p.shard_duration_ns))
+            .map(|p| format_go_duration(p.shard_duration_ns))
             .collect();
-        let limits = |of: fn(&PolicyInfo) -> i64| -> Vec<String> {
-            policies.iter().map(|p| go_duration(of(p))).collect()
+        let limits = |get_limit: fn(&PolicyInfo) -> i64| -> Vec<String> {
+            policies
+                .iter()
+                .map(|p| format_go_duration(get_limit(p)))
+                .collect()
         };
         let (future, past) = (limits(|p| p.future_limit_ns), limits(|p| p.past_limit_ns));
         let mut replicas = ColumnBuilder::new(None);
@@ -296,7 +317,7 @@ impl Show<'_> {
             replicas.push(&Value::Integer(policy.replication.cast_signed()));
             defaults.push(&Value::Boolean(policy.default));
         }
-        Ok(vec![chunk(
+        Ok(vec![result_chunk(
             "",
             &[
                 "name",
@@ -309,13 +330,13 @@ impl Show<'_> {
                 "pastWriteLimit",
             ],
             vec![
-                strings(policies.iter().map(|p| p.name.as_str())),
-                strings(durations.iter().map(String::as_str)),
-                strings(shards.iter().map(String::as_str)),
+                string_column(policies.iter().map(|p| p.name.as_str())),
+                string_column(durations.iter().map(String::as_str)),
+                string_column(shards.iter().map(String::as_str)),
                 replicas.finish(),
                 defaults.finish(),
-                strings(future.iter().map(String::as_str)),
-                strings(past.iter().map(String::as_str)),
+                string_column(future.iter().map(String::as_str)),
+                string_column(past.iter().map(String::as_str)),
             ],
         )])
     }

@@ -15,32 +15,32 @@ use std::sync::atomic::AtomicBool;
 
 use influxql::ast::Statement;
 
-use crate::context::{QueryContext, Sees};
+use crate::context::{DatabaseAccess, QueryContext};
 use crate::encode::json::JsonEncoder;
-use crate::encode::{Encode, Epoch, Options};
+use crate::encode::{Encode, EncodeOptions, Epoch};
 use crate::execute::execute_statement;
 use crate::expression::value::Value;
-use memory::Memory;
+use memory::MemoryDatabase;
 
 const SECOND: i64 = 1_000_000_000;
 
 /// May list every database.
 #[derive(Debug)]
-struct Everybody;
+struct AllowAll;
 
-impl Sees for Everybody {
-    fn sees(&self, _database: &str) -> bool {
+impl DatabaseAccess for AllowAll {
+    fn can_list(&self, _database: &str) -> bool {
         true
     }
 
-    fn reads(&self, _database: &str) -> bool {
+    fn can_read(&self, _database: &str) -> bool {
         true
     }
 }
 
 pub(super) fn context() -> QueryContext {
     QueryContext {
-        asker: Arc::new(Everybody),
+        access: Arc::new(AllowAll),
         database: "db".to_owned(),
         policy: None,
         now_ns: 60 * SECOND,
@@ -57,10 +57,10 @@ fn statement(text: &str) -> Statement {
 }
 
 /// Runs a query and returns its result with times in seconds, without the surrounding JSON, or its error.
-fn run_with(memory: &Memory, text: &str, context: &QueryContext) -> String {
-    let mut encoder = JsonEncoder::new(Options {
+fn run_with(memory: &MemoryDatabase, text: &str, context: &QueryContext) -> String {
+    let mut encoder = JsonEncoder::new(EncodeOptions {
         epoch: Epoch::Seconds,
-        ..Options::default()
+        ..EncodeOptions::default()
     });
     let mut out = Vec::new();
     let statement = statement(text);
@@ -70,7 +70,7 @@ fn run_with(memory: &Memory, text: &str, context: &QueryContext) -> String {
         Ok(output) => {
             for chunk in output.into_chunks() {
                 match chunk {
-                    Ok(chunk) => encoder.chunk(&chunk, &mut out),
+                    Ok(chunk) => encoder.write_chunk(&chunk, &mut out),
                     Err(error) => {
                         failure = Some(error.to_string());
                         break;
@@ -90,13 +90,13 @@ fn run_with(memory: &Memory, text: &str, context: &QueryContext) -> String {
     inner.strip_prefix(',').unwrap_or(inner).to_owned()
 }
 
-fn run(memory: &Memory, text: &str) -> String {
+fn run(memory: &MemoryDatabase, text: &str) -> String {
     run_with(memory, text, &context())
 }
 
 /// Two measurements with a few points.
-fn sample() -> Memory {
-    let mut memory = Memory::with_database("db");
+fn sample() -> MemoryDatabase {
+    let mut memory = MemoryDatabase::with_database("db");
     let mut write = |name: &str, tags: &[(&str, &str)], fields: &[(&str, Value)], seconds: i64| {
         let tags = tags
             .iter()

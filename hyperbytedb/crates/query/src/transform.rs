@@ -6,15 +6,15 @@ mod integral;
 
 use influxql::ast::DataType;
 
-pub(crate) use average::{Average, Warmup};
+pub(crate) use average::{AverageFunction, Warmup};
 
-use crate::aggregate::unsupported;
-use crate::blocks::Series;
-use crate::budget::Budget;
+use crate::aggregate::unsupported_type_error;
+use crate::blocks::GroupSeries;
 use crate::error::QueryError;
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
-use crate::window::Buckets;
+use crate::memory_budget::MemoryBudget;
+use crate::window::TimeBuckets;
 
 /// A function over the ordered values of a group.
 #[derive(Debug, Clone, PartialEq)]
@@ -38,7 +38,7 @@ pub enum Transform {
     Integral {
         unit: i64,
     },
-    Average(Average),
+    Average(AverageFunction),
     /// Forecasts `horizon` values, with a season of `season` values. With `fit`, the fitted values of the known times
     /// are returned too. `every` is the interval between values.
     HoltWinters {
@@ -68,20 +68,20 @@ impl Transform {
     /// # Errors
     /// [`QueryError::Invalid`] with InfluxDB's message if it does not.
     pub fn check_type(&self, data_type: Option<DataType>) -> Result<(), QueryError> {
-        let number = !matches!(
+        let is_numeric = !matches!(
             data_type,
             Some(DataType::String | DataType::Tag | DataType::Boolean)
         );
-        if number || matches!(self, Transform::Elapsed { .. }) {
+        if is_numeric || matches!(self, Transform::Elapsed { .. }) {
             Ok(())
         } else {
-            Err(unsupported(self.name(), data_type))
+            Err(unsupported_type_error(self.name(), data_type))
         }
     }
 
     /// Returns true if a row depends on all rows after it.
     #[must_use]
-    pub fn looks_ahead(&self) -> bool {
+    pub fn depends_on_later_rows(&self) -> bool {
         matches!(self, Transform::HoltWinters { .. })
     }
 
@@ -91,10 +91,10 @@ impl Transform {
     /// When the statement must stop.
     pub fn apply(
         &self,
-        series: &Series,
-        buckets: &Buckets,
-        budget: &Budget,
-    ) -> Result<Series, QueryError> {
+        series: &GroupSeries,
+        buckets: &TimeBuckets,
+        budget: &MemoryBudget,
+    ) -> Result<GroupSeries, QueryError> {
         let series = series.without_nulls()?;
         Ok(match self {
             Transform::Derivative { unit, non_negative } => {
@@ -105,30 +105,30 @@ impl Transform {
             Transform::CumulativeSum => cumulative_sum(&series),
             Transform::Elapsed { unit } => elapsed(&series, *unit),
             Transform::Integral { unit } => {
-                let points: Vec<(i64, f64)> = floats(&series).collect();
+                let points: Vec<(i64, f64)> = float_points(&series).collect();
                 let is_float = matches!(series.values, Column::Float(_));
-                of_floats(integral::integral(&points, is_float, *unit, buckets))
+                float_series(integral::integral(&points, is_float, *unit, buckets))
             }
-            Transform::Average(average) => of_floats(average.apply(floats(&series))),
+            Transform::Average(average) => float_series(average.apply(float_points(&series))),
             Transform::HoltWinters {
                 horizon,
                 season,
                 fit,
                 every,
             } => {
-                let points: Vec<(i64, f64)> = floats(&series).collect();
+                let points: Vec<(i64, f64)> = float_points(&series).collect();
                 let check = &|| budget.check();
                 let forecast =
                     holt_winters::forecast(&points, *horizon, *season, *fit, *every, check);
-                of_floats(forecast?)
+                float_series(forecast?)
             }
         })
     }
 }
 
-fn of_floats(points: Vec<(i64, f64)>) -> Series {
+fn float_series(points: Vec<(i64, f64)>) -> GroupSeries {
     let (times, values): (Vec<i64>, Vec<f64>) = points.into_iter().unzip();
-    Series {
+    GroupSeries {
         times,
         values: Column::Float(values.into()),
         aux: Vec::new(),
@@ -136,7 +136,7 @@ fn of_floats(points: Vec<(i64, f64)>) -> Series {
 }
 
 /// The values as floats, with their times.
-fn floats(series: &Series) -> impl Iterator<Item = (i64, f64)> + '_ {
+fn float_points(series: &GroupSeries) -> impl Iterator<Item = (i64, f64)> + '_ {
     let values = match series.values.cast(DataType::Float) {
         Column::Float(array) => array,
         other => arrow_array::Float64Array::new_null(other.len()),
@@ -150,7 +150,7 @@ fn floats(series: &Series) -> impl Iterator<Item = (i64, f64)> + '_ {
 }
 
 /// The difference between the values of two rows.
-fn rise(values: &Column, before: usize, after: usize) -> f64 {
+fn value_delta(values: &Column, before: usize, after: usize) -> f64 {
     match values {
         Column::Float(a) => a.value(after) - a.value(before),
         Column::Integer(a) => a.value(after).wrapping_sub(a.value(before)) as f64,
@@ -167,7 +167,7 @@ fn rise(values: &Column, before: usize, after: usize) -> f64 {
 }
 
 /// Pairs of successive rows with different times. Of several rows at the same time, only the first counts.
-fn steps(series: &Series) -> impl Iterator<Item = (usize, usize)> + '_ {
+fn successive_rows(series: &GroupSeries) -> impl Iterator<Item = (usize, usize)> + '_ {
     let mut before: Option<usize> = None;
     (0..series.times.len()).filter_map(move |row| {
         let Some(last) = before else {
@@ -182,11 +182,16 @@ fn steps(series: &Series) -> impl Iterator<Item = (usize, usize)> + '_ {
     })
 }
 
-fn derivative(series: &Series, unit: Option<i64>, non_negative: bool, buckets: &Buckets) -> Series {
+fn derivative(
+    series: &GroupSeries,
+    unit: Option<i64>,
+    non_negative: bool,
+    buckets: &TimeBuckets,
+) -> GroupSeries {
     const SECOND: i64 = 1_000_000_000;
     let unit = unit.or((buckets.every == 0).then_some(SECOND));
-    let points = steps(series).filter_map(|(before, after)| {
-        let change = rise(&series.values, before, after);
+    let points = successive_rows(series).filter_map(|(before, after)| {
+        let change = value_delta(&series.values, before, after);
         if non_negative && change < 0.0 {
             return None;
         }
@@ -202,14 +207,14 @@ fn derivative(series: &Series, unit: Option<i64>, non_negative: bool, buckets: &
         };
         Some((to, change / distance))
     });
-    of_floats(points.collect())
+    float_series(points.collect())
 }
 
-fn difference(series: &Series, non_negative: bool) -> Series {
+fn difference(series: &GroupSeries, non_negative: bool) -> GroupSeries {
     let mut times = Vec::new();
     let mut values = ColumnBuilder::new(series.values.data_type());
-    for (before, after) in steps(series) {
-        if non_negative && rise(&series.values, before, after) < 0.0 {
+    for (before, after) in successive_rows(series) {
+        if non_negative && value_delta(&series.values, before, after) < 0.0 {
             continue;
         }
         let value = match &series.values {
@@ -221,14 +226,14 @@ fn difference(series: &Series, non_negative: bool) -> Series {
         times.push(series.times[after]);
         values.push(&value);
     }
-    Series {
+    GroupSeries {
         times,
         values: values.finish(),
         aux: Vec::new(),
     }
 }
 
-fn moving_average(series: &Series, n: usize) -> Series {
+fn moving_average(series: &GroupSeries, n: usize) -> GroupSeries {
     let mut points = Vec::new();
     match &series.values {
         Column::Integer(array) => {
@@ -244,7 +249,7 @@ fn moving_average(series: &Series, n: usize) -> Series {
             }
         }
         _ => {
-            let values: Vec<(i64, f64)> = floats(series).collect();
+            let values: Vec<(i64, f64)> = float_points(series).collect();
             let mut sum = 0.0;
             for (row, (time, value)) in values.iter().enumerate() {
                 if row >= n {
@@ -257,10 +262,10 @@ fn moving_average(series: &Series, n: usize) -> Series {
             }
         }
     }
-    of_floats(points)
+    float_series(points)
 }
 
-fn cumulative_sum(series: &Series) -> Series {
+fn cumulative_sum(series: &GroupSeries) -> GroupSeries {
     let values = match &series.values {
         Column::Integer(array) => Column::Integer(
             array
@@ -283,7 +288,7 @@ fn cumulative_sum(series: &Series) -> Series {
                 .collect(),
         ),
         _ => Column::Float(
-            floats(series)
+            float_points(series)
                 .scan(0.0, |sum, (_, value)| {
                     *sum += value;
                     Some(*sum)
@@ -291,20 +296,20 @@ fn cumulative_sum(series: &Series) -> Series {
                 .collect(),
         ),
     };
-    Series {
+    GroupSeries {
         times: series.times.clone(),
         values,
         aux: Vec::new(),
     }
 }
 
-fn elapsed(series: &Series, unit: i64) -> Series {
+fn elapsed(series: &GroupSeries, unit: i64) -> GroupSeries {
     let values = series
         .times
         .windows(2)
         .map(|pair| pair[1].wrapping_sub(pair[0]) / unit)
         .collect();
-    Series {
+    GroupSeries {
         times: series.times.iter().skip(1).copied().collect(),
         values: Column::Integer(values),
         aux: Vec::new(),

@@ -1,16 +1,16 @@
 //! The buckets of `GROUP BY time(every, offset)` in a time zone.
 //!
-//! [`Buckets::window`] is the only place that computes bucket boundaries. Assigning points to buckets, labelling rows
+//! [`TimeBuckets::window`] is the only place that computes bucket boundaries. Assigning points to buckets, labelling rows
 //! and filling missing rows all use it, so they always agree.
 
 pub mod months;
 
 use chrono_tz::Tz;
 
-use months::Months;
+use months::MonthBuckets;
 
-use crate::scan::{TimeBounds, Window};
-use crate::zone::{Change, Zone};
+use crate::scan::{BucketInterval, TimeBounds};
+use crate::zone::{ClockChange, ZoneOffsets};
 
 /// The earliest time that InfluxDB supports; also means "no lower bound".
 pub const MIN_TIME: i64 = i64::MIN + 2;
@@ -25,7 +25,7 @@ pub const MAX_TIME: i64 = i64::MAX - 1;
 /// rule since 1.8.4 for changes smaller than `every`. Changes by a multiple of `every` do not move any bucket. Any
 /// other change by `every` or more ends a bucket and begins another.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Buckets {
+pub struct TimeBuckets {
     /// In nanoseconds; 0 means a single bucket for the whole range.
     pub every: i64,
     /// In nanoseconds, smaller than `every`, may be negative.
@@ -38,11 +38,11 @@ pub struct Buckets {
 }
 
 /// The effect of a clock change on buckets.
-enum Across {
+enum ClockChangeEffect {
     /// Bucket boundaries do not move.
-    Nothing,
+    Unaffected,
     /// Ends a bucket and begins another.
-    Cut,
+    Split,
     /// This many nanoseconds of local time repeat, without beginning a bucket.
     Repeated(i64),
     /// This many nanoseconds of local time are skipped.
@@ -51,10 +51,10 @@ enum Across {
 
 /// The offset of a time zone from UTC at a time, in nanoseconds.
 pub fn zone_offset(zone: Tz, time: i64) -> i64 {
-    Zone::of(zone).offset(time)
+    ZoneOffsets::get(zone).offset(time)
 }
 
-impl Buckets {
+impl TimeBuckets {
     /// The start (included) and end (excluded) of the bucket that contains a time. Without an interval, the whole range
     /// is one bucket.
     #[must_use]
@@ -62,69 +62,69 @@ impl Buckets {
         if self.every == 0 {
             return (self.time.min, self.time.max.saturating_add(1));
         }
-        if let Some(months) = self.by_months() {
+        if let Some(months) = self.month_buckets() {
             return months.window(time);
         }
-        match self.timezone.map(Zone::of) {
-            Some(zone) => (self.start_in(zone, time), self.end_in(zone, time)),
-            None => self.without_zone(time),
+        match self.timezone.map(ZoneOffsets::get) {
+            Some(zone) => (self.start_in_zone(zone, time), self.end_in_zone(zone, time)),
+            None => self.utc_window(time),
         }
     }
 
     /// The number of buckets after the one that starts at `start`, in the statement's order.
     #[must_use]
-    pub fn left(&self, start: i64) -> u64 {
-        let (last, open) = match self.ascending {
+    pub fn count_after(&self, start: i64) -> u64 {
+        let (last, is_unbounded) = match self.ascending {
             true => (self.time.max, self.time.max >= MAX_TIME),
             false => (self.time.min, self.time.min <= MIN_TIME),
         };
-        if self.every == 0 || open {
+        if self.every == 0 || is_unbounded {
             return 0;
         }
-        if let Some(months) = self.by_months() {
-            return months.number(last).abs_diff(months.number(start));
+        if let Some(months) = self.month_buckets() {
+            return months.index(last).abs_diff(months.index(start));
         }
         // Rounds to the nearest interval, because a clock change makes buckets a little longer or shorter.
-        let between = self.window(last).0.abs_diff(start);
+        let distance = self.window(last).0.abs_diff(start);
         let every = self.every.unsigned_abs();
-        between.saturating_add(every / 2) / every
+        distance.saturating_add(every / 2) / every
     }
 
     /// The start of the bucket that `count` others follow.
     #[must_use]
-    pub fn with_left(&self, left: u64) -> i64 {
-        let before = i64::try_from(left).unwrap_or(i64::MAX);
-        if let Some(months) = self.by_months() {
+    pub fn start_from_end(&self, count: u64) -> i64 {
+        let bucket_count = i64::try_from(count).unwrap_or(i64::MAX);
+        if let Some(months) = self.month_buckets() {
             return match self.ascending {
-                true => months.start(months.number(self.time.max).saturating_sub(before)),
-                false => months.start(months.number(self.time.min).saturating_add(before)),
+                true => months.start(months.index(self.time.max).saturating_sub(bucket_count)),
+                false => months.start(months.index(self.time.min).saturating_add(bucket_count)),
             };
         }
-        let before = before.saturating_mul(self.every);
+        let span = bucket_count.saturating_mul(self.every);
         match self.ascending {
             true => {
-                self.window(self.window(self.time.max).0.saturating_sub(before))
+                self.window(self.window(self.time.max).0.saturating_sub(span))
                     .0
             }
             false => {
-                self.window(self.window(self.time.min).0.saturating_add(before))
+                self.window(self.window(self.time.min).0.saturating_add(span))
                     .0
             }
         }
     }
 
-    fn by_months(&self) -> Option<Months> {
-        (self.months > 0).then(|| Months {
+    fn month_buckets(&self) -> Option<MonthBuckets> {
+        (self.months > 0).then(|| MonthBuckets {
             length: self.months.into(),
-            zone: self.timezone.map(Zone::of),
+            zone: self.timezone.map(ZoneOffsets::get),
         })
     }
 
     /// The number of whole buckets since 1970, by which `fill(linear)` measures distances.
     #[must_use]
     pub fn position(&self, time: i64) -> i64 {
-        match self.by_months() {
-            Some(months) => months.number(time),
+        match self.month_buckets() {
+            Some(months) => months.index(time),
             None => time / self.every,
         }
     }
@@ -132,14 +132,14 @@ impl Buckets {
     /// The distance between two times in buckets. Months count as one each, whatever their length.
     #[must_use]
     pub fn distance(&self, from: i64, to: i64) -> f64 {
-        let Some(months) = self.by_months() else {
+        let Some(months) = self.month_buckets() else {
             return to.wrapping_sub(from) as f64 / self.every as f64;
         };
         let fraction = |time: i64| {
             let (start, end) = months.window(time);
             time.abs_diff(start) as f64 / end.abs_diff(start).max(1) as f64
         };
-        (months.number(to) - months.number(from)) as f64 + fraction(to) - fraction(from)
+        (months.index(to) - months.index(from)) as f64 + fraction(to) - fraction(from)
     }
 
     /// The time range with one more bucket before its first, for functions that need the previous bucket. A range
@@ -148,7 +148,7 @@ impl Buckets {
     /// InfluxDB moves the bound by `every`, so a range that begins inside a bucket gets the same part of the previous
     /// one. A range that begins with a bucket gets exactly the previous one, also if a clock change altered its length.
     #[must_use]
-    pub fn with_one_more(&self) -> TimeBounds {
+    pub fn with_previous_bucket(&self) -> TimeBounds {
         let mut time = self.time;
         if self.ascending && time.min > MIN_TIME {
             let start = self.window(time.min).0;
@@ -170,19 +170,19 @@ impl Buckets {
         time
     }
 
-    fn without_zone(&self, time: i64) -> (i64, i64) {
+    fn utc_window(&self, time: i64) -> (i64, i64) {
         let time = time.saturating_sub(self.offset);
-        let into = time.rem_euclid(self.every);
-        let start = if MIN_TIME.saturating_add(into) >= time {
+        let elapsed = time.rem_euclid(self.every);
+        let start = if MIN_TIME.saturating_add(elapsed) >= time {
             MIN_TIME
         } else {
-            time - into
+            time - elapsed
         };
-        let left = self.every - into;
-        let end = if MAX_TIME - left <= time {
+        let remaining = self.every - elapsed;
+        let end = if MAX_TIME - remaining <= time {
             MAX_TIME
         } else {
-            time + left
+            time + remaining
         };
         (
             start.saturating_add(self.offset),
@@ -191,98 +191,111 @@ impl Buckets {
     }
 
     /// Nanoseconds since the last multiple of the interval, in local time at a fixed offset from UTC.
-    fn since_multiple(&self, time: i64, clocks: i64) -> i64 {
-        let local = i128::from(time) + i128::from(clocks) - i128::from(self.offset);
+    fn since_multiple(&self, time: i64, utc_offset: i64) -> i64 {
+        let local = i128::from(time) + i128::from(utc_offset) - i128::from(self.offset);
         // The remainder is less than `every`, so it fits.
         local.rem_euclid(i128::from(self.every)) as i64
     }
 
     /// The start of a bucket at a fixed offset from UTC.
-    fn start_by(&self, clocks: i64, time: i64) -> i64 {
-        let into = self.since_multiple(time, clocks);
-        time.saturating_sub(into).max(MIN_TIME)
+    fn start_at_offset(&self, utc_offset: i64, time: i64) -> i64 {
+        let elapsed = self.since_multiple(time, utc_offset);
+        time.saturating_sub(elapsed).max(MIN_TIME)
     }
 
     /// The end of a bucket at a fixed offset from UTC.
-    fn end_by(&self, clocks: i64, time: i64) -> i64 {
-        let left = self.every - self.since_multiple(time, clocks);
-        time.saturating_add(left).min(MAX_TIME)
+    fn end_at_offset(&self, utc_offset: i64, time: i64) -> i64 {
+        let remaining = self.every - self.since_multiple(time, utc_offset);
+        time.saturating_add(remaining).min(MAX_TIME)
     }
 
-    fn across(&self, change: &Change) -> Across {
-        let by = change.after - change.before;
-        if by % self.every == 0 {
-            Across::Nothing
-        } else if by.abs() >= self.every {
-            Across::Cut
-        } else if by < 0 {
-            Across::Repeated(-by)
+    fn change_effect(&self, change: &ClockChange) -> ClockChangeEffect {
+        let shift = change.offset_after - change.offset_before;
+        if shift % self.every == 0 {
+            ClockChangeEffect::Unaffected
+        } else if shift.abs() >= self.every {
+            ClockChangeEffect::Split
+        } else if shift < 0 {
+            ClockChangeEffect::Repeated(-shift)
         } else {
-            Across::Skipped(by)
+            ClockChangeEffect::Skipped(shift)
         }
     }
 
-    fn start_in(&self, zone: &Zone, time: i64) -> i64 {
-        let mut at = time;
+    fn start_in_zone(&self, zone: &ZoneOffsets, time: i64) -> i64 {
+        let mut cursor = time;
         loop {
-            let Some(change) = zone.change_until(at) else {
-                return self.start_by(zone.offset(at), at);
+            let Some(change) = zone.last_change_at(cursor) else {
+                return self.start_at_offset(zone.offset(cursor), cursor);
             };
-            let start = self.start_by(change.after, at);
-            match self.across(change) {
-                Across::Nothing | Across::Skipped(_) if start >= change.at => return start,
-                Across::Cut => return start.max(change.at),
-                Across::Repeated(by) if start >= change.at.saturating_add(by) => return start,
-                Across::Skipped(by) => {
-                    let moved = start.saturating_add(by);
-                    if (change.at..=at).contains(&moved) {
-                        return moved;
+            let start = self.start_at_offset(change.offset_after, cursor);
+            match self.change_effect(change) {
+                ClockChangeEffect::Unaffected | ClockChangeEffect::Skipped(_)
+                    if start >= change.time =>
+                {
+                    return start;
+                }
+                ClockChangeEffect::Split => return start.max(change.time),
+                ClockChangeEffect::Repeated(shift)
+                    if start >= change.time.saturating_add(shift) =>
+                {
+                    return start;
+                }
+                ClockChangeEffect::Skipped(shift) => {
+                    let shifted_start = start.saturating_add(shift);
+                    if (change.time..=cursor).contains(&shifted_start) {
+                        return shifted_start;
                     }
                 }
-                Across::Nothing | Across::Repeated(_) => {}
+                ClockChangeEffect::Unaffected | ClockChangeEffect::Repeated(_) => {}
             }
             // The bucket began before the clock change.
-            at = change.at - 1;
+            cursor = change.time - 1;
         }
     }
 
-    fn end_in(&self, zone: &Zone, time: i64) -> i64 {
-        let mut end = self.end_behind(zone, time);
+    fn end_in_zone(&self, zone: &ZoneOffsets, time: i64) -> i64 {
+        let mut end = self.end_ignoring_later_changes(zone, time);
         for change in zone.changes_after(time) {
-            if end < change.at {
+            if end < change.time {
                 break;
             }
-            match self.across(change) {
-                Across::Cut => return change.at,
-                Across::Nothing if end == change.at => break,
-                Across::Skipped(by) if end <= change.at.saturating_add(by) => {
+            match self.change_effect(change) {
+                ClockChangeEffect::Split => return change.time,
+                ClockChangeEffect::Unaffected if end == change.time => break,
+                ClockChangeEffect::Skipped(shift) if end <= change.time.saturating_add(shift) => {
                     // The first local time after the change begins a bucket if it is a multiple of the interval.
-                    let shown = end == change.at.saturating_add(by);
-                    return if shown { change.at } else { end };
+                    let starts_at_change = end == change.time.saturating_add(shift);
+                    return if starts_at_change { change.time } else { end };
                 }
-                Across::Nothing | Across::Skipped(_) | Across::Repeated(_) => {}
+                ClockChangeEffect::Unaffected
+                | ClockChangeEffect::Skipped(_)
+                | ClockChangeEffect::Repeated(_) => {}
             }
-            end = self.end_behind(zone, change.at);
+            end = self.end_ignoring_later_changes(zone, change.time);
         }
         end
     }
 
     /// The end of the bucket that contains a time, ignoring clock changes after that time.
-    fn end_behind(&self, zone: &Zone, time: i64) -> i64 {
-        let end = self.end_by(zone.offset(time), time);
-        let Some(change) = zone.change_until(time) else {
+    fn end_ignoring_later_changes(&self, zone: &ZoneOffsets, time: i64) -> i64 {
+        let end = self.end_at_offset(zone.offset(time), time);
+        let Some(change) = zone.last_change_at(time) else {
             return end;
         };
-        match self.across(change) {
-            Across::Repeated(by) if end < change.at.saturating_add(by) => {
+        match self.change_effect(change) {
+            ClockChangeEffect::Repeated(shift) if end < change.time.saturating_add(shift) => {
                 end.saturating_add(self.every).min(MAX_TIME)
             }
-            Across::Skipped(by) => {
-                let before = end.saturating_sub(self.every);
-                let moved = before.saturating_add(by);
+            ClockChangeEffect::Skipped(shift) => {
+                let previous_start = end.saturating_sub(self.every);
+                let shifted_start = previous_start.saturating_add(shift);
                 // The skipped local time would begin a bucket, and its replacement is still ahead.
-                if before < change.at && moved >= change.at && moved > time {
-                    moved
+                if previous_start < change.time
+                    && shifted_start >= change.time
+                    && shifted_start > time
+                {
+                    shifted_start
                 } else {
                     end
                 }
@@ -330,31 +343,31 @@ impl Buckets {
     /// The same buckets for a reader, which does not support time zones. `None` for months, and if a clock change in
     /// the range moves the buckets.
     #[must_use]
-    pub fn as_scan_window(&self) -> Option<Option<Window>> {
+    pub fn as_scan_window(&self) -> Option<Option<BucketInterval>> {
         if self.every == 0 {
             return Some(None);
         }
         if self.months > 0 {
             return None;
         }
-        let mut clocks = 0;
-        if let Some(zone) = self.timezone.map(Zone::of) {
+        let mut utc_offset = 0;
+        if let Some(zone) = self.timezone.map(ZoneOffsets::get) {
             // The first bucket may begin this long before the range.
             let longest = self.every.saturating_mul(2);
             let min = self.time.min.saturating_sub(longest);
-            clocks = zone.offset(min);
-            let moves = zone
+            utc_offset = zone.offset(min);
+            let moves_buckets = zone
                 .changes_after(min)
                 .iter()
-                .take_while(|change| change.at <= self.time.max)
-                .any(|change| !matches!(self.across(change), Across::Nothing));
-            if moves {
+                .take_while(|change| change.time <= self.time.max)
+                .any(|change| !matches!(self.change_effect(change), ClockChangeEffect::Unaffected));
+            if moves_buckets {
                 return None;
             }
         }
-        Some(Some(Window {
+        Some(Some(BucketInterval {
             every: self.every,
-            offset: (self.offset - clocks).rem_euclid(self.every),
+            offset: (self.offset - utc_offset).rem_euclid(self.every),
         }))
     }
 }

@@ -7,75 +7,75 @@ use chrono_tz::{TZ_VARIANTS, Tz};
 
 const SECOND: i64 = 1_000_000_000;
 /// The interval, in seconds, at which a zone's offset is sampled. No zone changes twice within it.
-const LOOK_EVERY: i64 = 24 * 3600;
+const SAMPLE_INTERVAL_SECS: i64 = 24 * 3600;
 
 /// Caches the zones that were used, indexed by their position in the list of all zones.
-static ZONES: LazyLock<Vec<OnceLock<Zone>>> =
+static ZONES: LazyLock<Vec<OnceLock<ZoneOffsets>>> =
     LazyLock::new(|| TZ_VARIANTS.iter().map(|_| OnceLock::new()).collect());
 
 /// The UTC offsets of a time zone over all times that InfluxDB supports, in nanoseconds.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Zone {
+pub struct ZoneOffsets {
     /// The offset before the first change.
-    first: i64,
+    initial_offset: i64,
     /// In chronological order.
-    changes: Vec<Change>,
+    changes: Vec<ClockChange>,
 }
 
 /// A change of a zone's UTC offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Change {
+pub struct ClockChange {
     /// The first time with the offset `after`, in nanoseconds since 1970.
-    pub at: i64,
+    pub time: i64,
     /// In nanoseconds.
-    pub before: i64,
+    pub offset_before: i64,
     /// In nanoseconds.
-    pub after: i64,
+    pub offset_after: i64,
 }
 
-impl Zone {
+impl ZoneOffsets {
     /// The changes of a zone, computed on first use.
     #[must_use]
-    pub fn of(zone: Tz) -> &'static Zone {
-        static UTC: Zone = Zone {
-            first: 0,
+    pub fn get(zone: Tz) -> &'static ZoneOffsets {
+        static UTC: ZoneOffsets = ZoneOffsets {
+            initial_offset: 0,
             changes: Vec::new(),
         };
-        let place = TZ_VARIANTS.iter().position(|other| *other == zone);
-        match place.and_then(|place| ZONES.get(place)) {
-            Some(known) => known.get_or_init(|| Zone::searched(zone)),
+        let index = TZ_VARIANTS.iter().position(|other| *other == zone);
+        match index.and_then(|index| ZONES.get(index)) {
+            Some(cached) => cached.get_or_init(|| ZoneOffsets::compute(zone)),
             None => &UTC,
         }
     }
 
-    fn searched(zone: Tz) -> Zone {
+    fn compute(zone: Tz) -> ZoneOffsets {
         let (from, to) = (i64::MIN / SECOND, i64::MAX / SECOND);
-        let first = seconds_east(zone, from);
+        let first = utc_offset_secs(zone, from);
         let mut changes = Vec::new();
-        let (mut at, mut offset) = (from, first);
-        while at < to {
-            let next = (at + LOOK_EVERY).min(to);
-            let after = seconds_east(zone, next);
+        let (mut time, mut offset) = (from, first);
+        while time < to {
+            let next = (time + SAMPLE_INTERVAL_SECS).min(to);
+            let after = utc_offset_secs(zone, next);
             if after != offset {
-                let (mut old, mut new) = (at, next);
+                let (mut old, mut new) = (time, next);
                 while new - old > 1 {
                     let middle = old + (new - old) / 2;
-                    if seconds_east(zone, middle) == offset {
+                    if utc_offset_secs(zone, middle) == offset {
                         old = middle;
                     } else {
                         new = middle;
                     }
                 }
-                changes.push(Change {
-                    at: new * SECOND,
-                    before: offset * SECOND,
-                    after: after * SECOND,
+                changes.push(ClockChange {
+                    time: new * SECOND,
+                    offset_before: offset * SECOND,
+                    offset_after: after * SECOND,
                 });
             }
-            (at, offset) = (next, after);
+            (time, offset) = (next, after);
         }
-        Zone {
-            first: first * SECOND,
+        ZoneOffsets {
+            initial_offset: first * SECOND,
             changes,
         }
     }
@@ -83,28 +83,28 @@ impl Zone {
     /// The UTC offset at a time, in nanoseconds.
     #[must_use]
     pub fn offset(&self, time: i64) -> i64 {
-        self.change_until(time)
-            .map_or(self.first, |change| change.after)
+        self.last_change_at(time)
+            .map_or(self.initial_offset, |change| change.offset_after)
     }
 
     /// The last change at or before a time.
     #[must_use]
-    pub fn change_until(&self, time: i64) -> Option<&Change> {
-        let later = self.changes.partition_point(|change| change.at <= time);
+    pub fn last_change_at(&self, time: i64) -> Option<&ClockChange> {
+        let later = self.changes.partition_point(|change| change.time <= time);
         self.changes.get(later.checked_sub(1)?)
     }
 
     /// The changes after a time, in chronological order.
     #[must_use]
-    pub fn changes_after(&self, time: i64) -> &[Change] {
-        let later = self.changes.partition_point(|change| change.at <= time);
+    pub fn changes_after(&self, time: i64) -> &[ClockChange] {
+        let later = self.changes.partition_point(|change| change.time <= time);
         &self.changes[later..]
     }
 }
 
-fn seconds_east(zone: Tz, seconds: i64) -> i64 {
+fn utc_offset_secs(zone: Tz, seconds: i64) -> i64 {
     match zone.timestamp_opt(seconds, 0) {
-        chrono::LocalResult::Single(at) => i64::from(at.offset().fix().local_minus_utc()),
+        chrono::LocalResult::Single(time) => i64::from(time.offset().fix().local_minus_utc()),
         _ => 0,
     }
 }
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offsets_are_those_of_the_library() {
+    fn offsets_match_chrono_tz() {
         for zone in [
             chrono_tz::Europe::Rome,
             chrono_tz::America::New_York,
@@ -123,17 +123,20 @@ mod tests {
             chrono_tz::Africa::Casablanca,
             chrono_tz::UTC,
         ] {
-            let known = Zone::of(zone);
-            for change in &known.changes {
-                let seconds = change.at / SECOND;
-                assert_eq!(seconds_east(zone, seconds) * SECOND, change.after);
-                assert_eq!(seconds_east(zone, seconds - 1) * SECOND, change.before);
+            let offsets = ZoneOffsets::get(zone);
+            for change in &offsets.changes {
+                let seconds = change.time / SECOND;
+                assert_eq!(utc_offset_secs(zone, seconds) * SECOND, change.offset_after);
+                assert_eq!(
+                    utc_offset_secs(zone, seconds - 1) * SECOND,
+                    change.offset_before
+                );
             }
             for hours in 0..24 * 366 {
                 let time = 1_583_000_000 + hours * 3600;
                 assert_eq!(
-                    known.offset(time * SECOND),
-                    seconds_east(zone, time) * SECOND
+                    offsets.offset(time * SECOND),
+                    utc_offset_secs(zone, time) * SECOND
                 );
             }
         }

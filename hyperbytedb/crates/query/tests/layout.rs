@@ -10,7 +10,7 @@ mod arrows;
 use std::fs;
 use std::path::Path;
 
-use arrows::Arrows;
+use arrows::LayerRules;
 
 /// From the lowest level up. A module may use only those in earlier rows.
 const LEVELS: &[&[&str]] = &[
@@ -30,23 +30,23 @@ const LEVELS: &[&[&str]] = &[
 ];
 
 #[test]
-fn folders_use_what_stands_below_them() {
-    let arrows = Arrows {
+fn modules_depend_only_on_lower_levels() {
+    let arrows = LayerRules {
         levels: LEVELS,
         exceptions: &[],
         top: &["lib"],
         tests: &["tests"],
     };
-    let wrong = arrows.wrong(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    let violations = arrows.violations(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
+    assert!(violations.is_empty(), "{violations:#?}");
 }
 
 /// The executors do not know each other; only the chooser above them knows both.
 #[test]
-fn executors_are_siblings() {
+fn executors_do_not_import_each_other() {
     let read = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/read");
-    for (one, other) in [("direct", "clickhouse"), ("clickhouse", "direct")] {
-        for entry in fs::read_dir(read.join(one)).unwrap() {
+    for (executor, other) in [("direct", "clickhouse"), ("clickhouse", "direct")] {
+        for entry in fs::read_dir(read.join(executor)).unwrap() {
             let path = entry.unwrap().path();
             if path.is_file() {
                 let text = fs::read_to_string(&path).unwrap();

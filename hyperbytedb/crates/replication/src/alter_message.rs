@@ -2,30 +2,30 @@
 
 use points::FieldType;
 use proto::v1::{self, change::Kind};
-use storage::{Change, DeclaredType, FieldChange, MeasurementRename, NameChange, QueryEdit};
+use storage::{DeclaredType, FieldChange, MeasurementRename, NameChange, QueryEdit, SchemaChange};
 
-pub fn of_database_rename(name: NameChange) -> Kind {
-    Kind::RenameDatabase(of_name(name))
+pub fn encode_database_rename(name: NameChange) -> Kind {
+    Kind::RenameDatabase(encode_name_change(name))
 }
 
-pub fn database_rename(name: v1::NameChange) -> Change {
-    Change::RenameDatabase(name_change(name))
+pub fn decode_database_rename(name: v1::NameChange) -> SchemaChange {
+    SchemaChange::RenameDatabase(decode_name_change(name))
 }
 
-pub fn of_measurement_rename(rename: MeasurementRename) -> Kind {
+pub fn encode_measurement_rename(rename: MeasurementRename) -> Kind {
     Kind::RenameMeasurement(v1::RenameMeasurement {
         database: rename.database,
-        name: Some(of_name(rename.name)),
+        name: Some(encode_name_change(rename.name)),
         renames_seen: rename.renames_seen,
     })
 }
 
 /// # Errors
 /// When the names are missing.
-pub fn measurement_rename(rename: v1::RenameMeasurement) -> Result<Change, String> {
-    Ok(Change::RenameMeasurement(MeasurementRename {
+pub fn decode_measurement_rename(rename: v1::RenameMeasurement) -> Result<SchemaChange, String> {
+    Ok(SchemaChange::RenameMeasurement(MeasurementRename {
         database: rename.database,
-        name: name_change(
+        name: decode_name_change(
             rename
                 .name
                 .ok_or("measurement rename is missing its names")?,
@@ -34,7 +34,7 @@ pub fn measurement_rename(rename: v1::RenameMeasurement) -> Result<Change, Strin
     }))
 }
 
-pub fn of_field_change(change: FieldChange) -> Kind {
+pub fn encode_field_change(change: FieldChange) -> Kind {
     Kind::AlterField(v1::AlterField {
         database: change.database,
         measurement: change.measurement,
@@ -45,9 +45,9 @@ pub fn of_field_change(change: FieldChange) -> Kind {
 
 /// # Errors
 /// When this version does not know the type.
-pub fn field_change(alter: v1::AlterField) -> Result<Change, String> {
-    let field_type = FieldType::named(&alter.field_type);
-    Ok(Change::AlterField(FieldChange {
+pub fn decode_field_change(alter: v1::AlterField) -> Result<SchemaChange, String> {
+    let field_type = FieldType::from_name(&alter.field_type);
+    Ok(SchemaChange::AlterField(FieldChange {
         database: alter.database,
         measurement: alter.measurement,
         field: alter.field,
@@ -55,7 +55,7 @@ pub fn field_change(alter: v1::AlterField) -> Result<Change, String> {
     }))
 }
 
-fn of_name(name: NameChange) -> v1::NameChange {
+fn encode_name_change(name: NameChange) -> v1::NameChange {
     let edit = |QueryEdit { old, new }| v1::QueryEdit { old, new };
     v1::NameChange {
         from: name.from,
@@ -65,7 +65,7 @@ fn of_name(name: NameChange) -> v1::NameChange {
     }
 }
 
-fn name_change(name: v1::NameChange) -> NameChange {
+fn decode_name_change(name: v1::NameChange) -> NameChange {
     let edit = |v1::QueryEdit { old, new }| QueryEdit { old, new };
     NameChange {
         from: name.from,

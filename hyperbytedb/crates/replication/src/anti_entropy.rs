@@ -4,25 +4,25 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use proto::limits::{SERIES_MAX, WATERMARKS_MAX};
+use proto::limits::{MAX_SERIES, MAX_WATERMARKS};
 use proto::v1::{
     Cell, Cells, ComparedTable, DigestScope, DigestsRequest, DigestsResponse, RowsChunk,
     RowsRequest, SeriesDigest, SeriesDigestsRequest, SeriesDigestsResponse, TableId, TablesRequest,
     TablesResponse, Watermark,
 };
 use proto::{ClusterError, ErrorCode};
-use storage::{DigestQuery, Engine, LogPosition, TableName};
+use storage::{DigestQuery, Engine, TableName, WalPosition};
 use tokio::sync::mpsc;
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::convert::{blocking, storage_error};
+use super::convert::{run_blocking, storage_status};
 
 /// The number of row chunks that may wait to be sent.
-const QUEUE: usize = 2;
+const CHUNK_QUEUE_CAPACITY: usize = 2;
 
-fn name_of(id: Option<TableId>) -> Result<TableName, Status> {
+fn decode_table_name(id: Option<TableId>) -> Result<TableName, Status> {
     let id = id.ok_or_else(|| {
         ClusterError::new(ErrorCode::Malformed, "request is missing the measurement")
     })?;
@@ -37,12 +37,12 @@ fn name_of(id: Option<TableId>) -> Result<TableName, Status> {
 ///
 /// # Errors
 /// When memory cannot be flushed to files.
-pub fn tables(engine: &Engine, request: TablesRequest) -> Result<TablesResponse, Status> {
+pub fn list_tables(engine: &Engine, request: TablesRequest) -> Result<TablesResponse, Status> {
     if request.flush && engine.unflushed_bytes() > 0 {
-        engine.flush().map_err(|error| storage_error(&error))?;
+        engine.flush().map_err(|error| storage_status(&error))?;
     }
     let schema_index = engine.applied().schema_index;
-    let mut tables = engine.compared_tables();
+    let mut tables = engine.anti_entropy_tables();
     tables.sort_by(|a, b| a.name.cmp(&b.name));
     let tables = tables.into_iter().map(|table| ComparedTable {
         id: Some(TableId {
@@ -51,8 +51,8 @@ pub fn tables(engine: &Engine, request: TablesRequest) -> Result<TablesResponse,
             measurement: table.name.measurement,
         }),
         from_hour: table.from_hour,
-        all_busy: table.busy.is_none(),
-        busy_hours: table.busy.unwrap_or_default(),
+        all_busy: table.busy_hours.is_none(),
+        busy_hours: table.busy_hours.unwrap_or_default(),
     });
     Ok(TablesResponse {
         schema_index,
@@ -66,16 +66,16 @@ pub fn tables(engine: &Engine, request: TablesRequest) -> Result<TablesResponse,
 /// When a file is corrupt.
 pub fn digests(engine: &Engine, request: DigestsRequest) -> Result<DigestsResponse, Status> {
     let schema_index = engine.applied().schema_index;
-    let of_scope = |scope: DigestScope| {
+    let digest_scope = |scope: DigestScope| {
         let query = DigestQuery {
             hours: (scope.from_hour, scope.to_hour),
             cell_hours: i64::from(scope.cell_hours),
-            without: scope.without_hours,
+            excluded_hours: scope.without_hours,
         };
-        let cells = engine.digests(&name_of(scope.id)?, &query);
-        let cells = cells.map_err(|error| storage_error(&error))?.into_iter();
+        let cells = engine.digests(&decode_table_name(scope.id)?, &query);
+        let cells = cells.map_err(|error| storage_status(&error))?.into_iter();
         let cells = cells.map(|cell| {
-            let (sum_high, sum_low) = halves(cell.digest.sum);
+            let (sum_high, sum_low) = split_u128(cell.digest.sum);
             Cell {
                 hour: cell.hour,
                 values: cell.digest.values,
@@ -87,14 +87,14 @@ pub fn digests(engine: &Engine, request: DigestsRequest) -> Result<DigestsRespon
             cells: cells.collect(),
         })
     };
-    let cells: Result<Vec<Cells>, Status> = request.scopes.into_iter().map(of_scope).collect();
+    let cells: Result<Vec<Cells>, Status> = request.scopes.into_iter().map(digest_scope).collect();
     Ok(DigestsResponse {
         schema_index,
         cells: cells?,
     })
 }
 
-fn halves(sum: u128) -> (u64, u64) {
+fn split_u128(sum: u128) -> (u64, u64) {
     ((sum >> 64) as u64, sum as u64)
 }
 
@@ -108,14 +108,15 @@ pub fn series_digests(
 ) -> Result<SeriesDigestsResponse, Status> {
     let schema_index = engine.applied().schema_index;
     let hours = (request.from_hour, request.to_hour);
-    let sums = engine.series_digests(&name_of(request.id)?, hours);
-    let sums = sums.map_err(|error| storage_error(&error))?;
-    let mut wanted = sums.range((request.after.saturating_add(u64::from(request.after > 0)))..);
-    let series: Vec<SeriesDigest> = wanted
+    let digests = engine.series_digests(&decode_table_name(request.id)?, hours);
+    let digests = digests.map_err(|error| storage_status(&error))?;
+    let mut remaining =
+        digests.range((request.after.saturating_add(u64::from(request.after > 0)))..);
+    let series: Vec<SeriesDigest> = remaining
         .by_ref()
-        .take(SERIES_MAX)
+        .take(MAX_SERIES)
         .map(|(hash, digest)| {
-            let (sum_high, sum_low) = halves(digest.sum);
+            let (sum_high, sum_low) = split_u128(digest.sum);
             SeriesDigest {
                 hash: *hash,
                 sum_high,
@@ -126,7 +127,7 @@ pub fn series_digests(
     Ok(SeriesDigestsResponse {
         schema_index,
         series,
-        is_last: wanted.next().is_none(),
+        is_last: remaining.next().is_none(),
     })
 }
 
@@ -134,13 +135,13 @@ pub fn series_digests(
 ///
 /// # Errors
 /// When the request names no measurement.
-pub fn rows(
+pub fn stream_rows(
     engine: Arc<Engine>,
     request: RowsRequest,
 ) -> Result<impl Stream<Item = Result<RowsChunk, Status>>, Status> {
-    let name = name_of(request.id)?;
+    let name = decode_table_name(request.id)?;
     let applied = engine.applied();
-    let (chunks, receiver) = mpsc::channel(QUEUE);
+    let (chunks, receiver) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
     let hours = (request.from_hour, request.to_hour);
     let series: HashSet<u64> = request.series.into_iter().collect();
     tokio::task::spawn_blocking(move || {
@@ -154,7 +155,7 @@ pub fn rows(
         };
         if let Err(error) = engine.visit_rows(&name, hours, &series, &mut send) {
             // The receiver may be gone.
-            let _gone = chunks.blocking_send(Err(storage_error(&error)));
+            let _ignored = chunks.blocking_send(Err(storage_status(&error)));
         }
     });
     Ok(ReceiverStream::new(receiver))
@@ -171,8 +172,8 @@ pub async fn merge_rows(engine: &Engine, chunk: RowsChunk) -> Result<u64, Status
             "tombstones were purged on this node after these rows were read; read them again";
         return Err(ClusterError::new(ErrorCode::NotReady, message).into());
     }
-    let merged = engine.merge_rows(chunk.entries).await;
-    let rows = merged.map_err(|error| storage_error(&error))?;
+    let merged = engine.write_repair_rows(chunk.entries).await;
+    let rows = merged.map_err(|error| storage_status(&error))?;
     Ok(rows as u64)
 }
 
@@ -181,12 +182,12 @@ pub async fn merge_rows(engine: &Engine, chunk: RowsChunk) -> Result<u64, Status
 /// # Errors
 /// When this cannot be recorded.
 pub async fn close_gaps(engine: Arc<Engine>, through: Vec<Watermark>) -> Result<(), Status> {
-    blocking(move || {
-        for log in through.into_iter().take(WATERMARKS_MAX) {
-            engine.close_gaps(LogPosition {
-                node: u64::from(log.origin_node),
-                log: log.log_id,
-                position: log.position,
+    run_blocking(move || {
+        for watermark in through.into_iter().take(MAX_WATERMARKS) {
+            engine.close_gaps(WalPosition {
+                node: u64::from(watermark.origin_node),
+                wal_id: watermark.log_id,
+                position: watermark.position,
             });
         }
         Ok(())
@@ -196,30 +197,30 @@ pub async fn close_gaps(engine: Arc<Engine>, through: Vec<Watermark>) -> Result<
 
 #[cfg(test)]
 mod tests {
-    use storage::{EngineConfig, OrderedContent, OrderedEntry, Version};
+    use storage::{EngineConfig, RaftEntry, RaftEntryContent, Version};
 
     use super::*;
 
     #[tokio::test]
-    async fn rows_from_before_deletes_were_forgotten_are_refused() {
+    async fn rejects_rows_read_before_tombstone_purge() {
         let directory = tempfile::tempdir().unwrap();
         let engine = Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
-        let purge = OrderedEntry {
+        let purge = RaftEntry {
             pins: Vec::new(),
             index: 1,
             term: 1,
             leader: 1,
             request_id: String::new(),
             version: Version::ZERO,
-            content: OrderedContent::Purge(Version(7)),
+            content: RaftEntryContent::Purge(Version(7)),
         };
         engine.apply(&purge).unwrap();
         let chunk = |purged_below| RowsChunk {
             purged_below,
             ..RowsChunk::default()
         };
-        let refused = merge_rows(&engine, chunk(6)).await.unwrap_err();
-        assert_eq!(ClusterError::from(refused).code, ErrorCode::NotReady);
+        let status = merge_rows(&engine, chunk(6)).await.unwrap_err();
+        assert_eq!(ClusterError::from(status).code, ErrorCode::NotReady);
         assert_eq!(merge_rows(&engine, chunk(7)).await.unwrap(), 0);
     }
 }

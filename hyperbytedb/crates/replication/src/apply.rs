@@ -6,16 +6,16 @@ use proto::v1::{
 };
 use proto::{ClusterError, ErrorCode};
 use storage::migration::MigrationStep;
-use storage::{Change, Engine, OrderedContent, OrderedEntry, Refusal, Version};
+use storage::{ChangeRejection, Engine, RaftEntry, RaftEntryContent, SchemaChange, Version};
 use tonic::Status;
 
 use super::alter_message::decode_pin;
-use super::change_message::of_message;
+use super::change_message::decode_change;
 use super::cluster::Cluster;
-use super::convert::{of_text, storage_error, to_text};
+use super::convert::{decode_from_catalog, encode_for_catalog, storage_status};
 
 /// The number of removed disks to remember. Older ones are forgotten.
-const REMOVED_MAX: usize = 1024;
+const MAX_REMOVED_MEMBERS: usize = 1024;
 
 /// Applies entries in order, each exactly once.
 ///
@@ -23,46 +23,46 @@ const REMOVED_MAX: usize = 1024;
 /// When this node cannot apply an entry now. The caller must send it and all later entries again.
 pub fn apply(cluster: &Cluster, request: ApplyRequest) -> Result<Vec<ApplyResult>, Status> {
     let entries = request.entries.into_iter();
-    entries.map(|entry| apply_one(cluster, entry)).collect()
+    entries.map(|entry| apply_entry(cluster, entry)).collect()
 }
 
-fn apply_one(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status> {
+fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status> {
     let engine = &cluster.engine;
-    let at = entry
+    let position = entry
         .at
         .ok_or_else(|| Status::invalid_argument("Raft log entry is missing its position"))?;
-    follows(engine.applied().index, at.index)?;
+    check_no_gap(engine.applied().index, position.index)?;
     let pins = match &entry.payload {
         Some(Payload::Change(change)) => change.pins.iter().map(decode_pin).collect(),
         _ => Vec::new(),
     };
-    let (content, refused) = content_of(engine, entry.payload)?;
+    let (content, rejection) = decode_payload(engine, entry.payload)?;
     let dropped = dropped_name(&content);
-    let ordered = OrderedEntry {
-        index: at.index,
-        term: at.term,
-        leader: at.leader,
+    let ordered = RaftEntry {
+        index: position.index,
+        term: position.term,
+        leader: position.leader,
         request_id: hex(&entry.request_id),
         version: Version(entry.version),
         content,
         pins,
     };
     let outcome = engine.apply(&ordered).map_err(|error| {
-        tracing::error!(%error, index = at.index, "cannot apply a schema change now");
-        storage_error(&error)
+        tracing::error!(%error, index = position.index, "cannot apply a schema change now");
+        storage_status(&error)
     })?;
     if let Some(name) = dropped {
-        cluster.note_dropped(&name);
+        cluster.record_dropped(&name);
     }
-    let (code, message) = match (refused, outcome) {
+    let (code, message) = match (rejection, outcome) {
         (Some((code, message)), _) => (code.text().to_string(), message),
-        (None, Some(Refusal { message, .. })) => {
+        (None, Some(ChangeRejection { message, .. })) => {
             (ErrorCode::SchemaRefused.text().to_string(), message)
         }
         (None, None) => (String::new(), String::new()),
     };
     Ok(ApplyResult {
-        index: at.index,
+        index: position.index,
         version: engine.applied().version.0,
         code,
         message,
@@ -71,7 +71,7 @@ fn apply_one(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status> 
 
 /// Entries may be repeated, but not skipped: a database restored empty would otherwise lack the earlier changes for
 /// ever.
-fn follows(applied: u64, index: u64) -> Result<(), ClusterError> {
+fn check_no_gap(applied: u64, index: u64) -> Result<(), ClusterError> {
     match index <= applied.saturating_add(1) {
         true => Ok(()),
         false => Err(ClusterError::new(
@@ -85,18 +85,21 @@ fn follows(applied: u64, index: u64) -> Result<(), ClusterError> {
 }
 
 /// The content of an entry, or the reason why no node of this version can apply it.
-type Content = (OrderedContent, Option<(ErrorCode, String)>);
+type DecodedPayload = (RaftEntryContent, Option<(ErrorCode, String)>);
 
-fn content_of(engine: &Engine, payload: Option<Payload>) -> Result<Content, Status> {
+fn decode_payload(engine: &Engine, payload: Option<Payload>) -> Result<DecodedPayload, Status> {
     use proto::v1::change::Kind;
     let change = match payload {
-        None | Some(Payload::Blank(_)) => return Ok((OrderedContent::Blank, None)),
+        None | Some(Payload::Blank(_)) => return Ok((RaftEntryContent::Blank, None)),
         Some(Payload::Membership(membership)) => {
             let header = SnapshotHeader {
                 membership: Some(membership),
                 ..SnapshotHeader::default()
             };
-            return Ok((OrderedContent::Membership(to_text(&header)), None));
+            return Ok((
+                RaftEntryContent::Membership(encode_for_catalog(&header)),
+                None,
+            ));
         }
         Some(Payload::Change(change)) => change,
     };
@@ -104,19 +107,19 @@ fn content_of(engine: &Engine, payload: Option<Payload>) -> Result<Content, Stat
         Some(Kind::SetClusterId(set)) => {
             let replaces = (!set.replaces.is_empty()).then(|| hex(&set.replaces));
             let id = hex(&set.cluster_id);
-            (OrderedContent::ClusterId { id, replaces }, None)
+            (RaftEntryContent::ClusterId { id, replaces }, None)
         }
         Some(Kind::SetMembers(set)) => {
-            let mut list: MemberList = of_text(engine.applied().members.as_deref())?;
-            change_list(&mut list, set);
-            (OrderedContent::Members(to_text(&list)), None)
+            let mut list: MemberList = decode_from_catalog(engine.applied().members.as_deref())?;
+            update_member_list(&mut list, set);
+            (RaftEntryContent::Members(encode_for_catalog(&list)), None)
         }
-        Some(Kind::PurgeTombstones(purge)) => (OrderedContent::Purge(Version(purge.below)), None),
-        kind => match of_message(kind) {
-            Ok(change) => (OrderedContent::Change(change), None),
+        Some(Kind::PurgeTombstones(purge)) => (RaftEntryContent::Purge(Version(purge.below)), None),
+        kind => match decode_change(kind) {
+            Ok(change) => (RaftEntryContent::Change(change), None),
             // All nodes of this version reject the change. Waiting for it instead would block all later changes.
             Err(message) => (
-                OrderedContent::Blank,
+                RaftEntryContent::Blank,
                 Some((ErrorCode::UnknownChange, message)),
             ),
         },
@@ -124,7 +127,7 @@ fn content_of(engine: &Engine, payload: Option<Payload>) -> Result<Content, Stat
 }
 
 /// An address is in at most one of the two lists, and a removed disk stays removed.
-fn change_list(list: &mut MemberList, set: SetMembers) {
+fn update_member_list(list: &mut MemberList, set: SetMembers) {
     for added in set.add {
         for removed in &mut list.removed {
             if removed.cluster_addr == added.cluster_addr {
@@ -133,29 +136,30 @@ fn change_list(list: &mut MemberList, set: SetMembers) {
         }
         list.removed
             .retain(|removed| *removed != RemovedMember::default());
-        let is_other = |held: &proto::v1::ListedMember| held.cluster_addr != added.cluster_addr;
+        let is_other = |member: &proto::v1::ListedMember| member.cluster_addr != added.cluster_addr;
         list.added.retain(is_other);
         list.added.push(added);
     }
     for removed in set.remove {
-        let is_other = |held: &proto::v1::ListedMember| held.cluster_addr != removed.cluster_addr;
+        let is_other =
+            |member: &proto::v1::ListedMember| member.cluster_addr != removed.cluster_addr;
         list.added.retain(is_other);
         list.removed.push(removed);
     }
-    let excess = list.removed.len().saturating_sub(REMOVED_MAX);
+    let excess = list.removed.len().saturating_sub(MAX_REMOVED_MEMBERS);
     list.removed.drain(..excess);
 }
 
 /// The name that a change frees. If it is created again soon after, the response waits for all nodes.
-fn dropped_name(content: &OrderedContent) -> Option<String> {
+fn dropped_name(content: &RaftEntryContent) -> Option<String> {
     match content {
-        OrderedContent::Change(Change::DropDatabase { name } | Change::DropPolicy { name, .. }) => {
-            Some(name.clone())
-        }
-        OrderedContent::Change(Change::RenameDatabase(name)) => Some(name.from.clone()),
-        OrderedContent::Change(Change::Migration(MigrationStep::Apply { change, .. })) => {
-            dropped_name(&OrderedContent::Change(Change::clone(change)))
-        }
+        RaftEntryContent::Change(
+            SchemaChange::DropDatabase { name } | SchemaChange::DropPolicy { name, .. },
+        ) => Some(name.clone()),
+        RaftEntryContent::Change(SchemaChange::RenameDatabase(name)) => Some(name.from.clone()),
+        RaftEntryContent::Change(SchemaChange::Migration(MigrationStep::Apply {
+            change, ..
+        })) => dropped_name(&RaftEntryContent::Change(SchemaChange::clone(change))),
         _ => None,
     }
 }
@@ -174,13 +178,13 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use proto::limits::Check;
+    use proto::limits::CheckLimits;
     use proto::v1::{CreateDatabase, ListedMember, RaftPosition};
     use storage::EngineConfig;
 
     /// For instance, a change from a later version.
     #[tokio::test]
-    async fn a_change_that_is_not_known_is_refused_and_the_next_one_is_made() {
+    async fn unknown_change_is_rejected_and_next_is_applied() {
         let directory = tempfile::tempdir().unwrap();
         let engine = Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
         let cluster = Cluster::new(Arc::new(engine), proto::config::Cluster::default());
@@ -217,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_a_member_or_removed_and_a_removed_disk_stays_so() {
+    fn readding_address_keeps_old_disk_removed() {
         let added = |addr: &str| ListedMember {
             node_id: 1,
             cluster_addr: addr.into(),
@@ -229,14 +233,14 @@ mod tests {
         };
         let mut list = MemberList::default();
         let mut change = |add: Vec<ListedMember>, remove: Vec<RemovedMember>| {
-            change_list(&mut list, SetMembers { add, remove });
+            update_member_list(&mut list, SetMembers { add, remove });
             list.clone()
         };
         change(vec![added("a:1"), added("b:1")], vec![]);
-        let then = change(vec![], vec![removed("a:1")]);
-        assert_eq!(then.added, [added("b:1")]);
-        let then = change(vec![added("a:1")], vec![]);
-        assert_eq!(then.added, [added("b:1"), added("a:1")]);
-        assert_eq!(then.removed, [removed("")], "its disk is still known");
+        let result = change(vec![], vec![removed("a:1")]);
+        assert_eq!(result.added, [added("b:1")]);
+        let result = change(vec![added("a:1")], vec![]);
+        assert_eq!(result.added, [added("b:1"), added("a:1")]);
+        assert_eq!(result.removed, [removed("")], "its disk is still known");
     }
 }

@@ -1,25 +1,30 @@
 //! Converts backfill changes to and from protobuf messages.
 
 use proto::v1::{self, backfill::Step, change::Kind};
-use storage::{BackfillProgress, BackfillRange, BackfillState, BackfillStep, Change, Version};
+use storage::{
+    BackfillProgress, BackfillRange, BackfillState, BackfillStep, SchemaChange, Version,
+};
 
 /// Converts a change of a backfill to its message.
-pub fn message(database: String, query: String, step: BackfillStep) -> Kind {
+pub fn encode(database: String, query: String, step: BackfillStep) -> Kind {
     let step = match step {
-        BackfillStep::Start { range, only_first } => Step::Start(v1::StartBackfill {
+        BackfillStep::Start {
+            range,
+            if_never_run,
+        } => Step::Start(v1::StartBackfill {
             from_ns: range.from_ns,
             to_ns: range.to_ns,
-            only_first,
+            only_first: if_never_run,
         }),
-        BackfillStep::Progress { of, progress } => Step::Progress(v1::BackfillProgress {
-            of: of.0,
-            state: number(progress.state).into(),
+        BackfillStep::Progress { created, progress } => Step::Progress(v1::BackfillProgress {
+            of: created.0,
+            state: encode_state(progress.state).into(),
             start_ns: progress.times.map(|(start, _)| start),
             end_ns: progress.times.map_or(0, |(_, end)| end),
             done_ns: progress.done_ns,
             points: progress.points,
             error: progress.error,
-            refused: progress.refused,
+            refused: progress.rejection,
         }),
         BackfillStep::Cancel => Step::Cancel(v1::CancelBackfill {}),
     };
@@ -34,7 +39,7 @@ pub fn message(database: String, query: String, step: BackfillStep) -> Kind {
 ///
 /// # Errors
 /// When this version does not know the step.
-pub fn change(message: v1::Backfill) -> Result<Change, String> {
+pub fn decode(message: v1::Backfill) -> Result<SchemaChange, String> {
     let step = match message
         .step
         .ok_or("backfill step is not known to this version")?
@@ -44,29 +49,29 @@ pub fn change(message: v1::Backfill) -> Result<Change, String> {
                 from_ns: start.from_ns,
                 to_ns: start.to_ns,
             },
-            only_first: start.only_first,
+            if_never_run: start.only_first,
         },
         Step::Progress(progress) => BackfillStep::Progress {
-            of: Version(progress.of),
+            created: Version(progress.of),
             progress: BackfillProgress {
-                state: state(progress.state)?,
+                state: decode_state(progress.state)?,
                 times: progress.start_ns.map(|start| (start, progress.end_ns)),
                 done_ns: progress.done_ns,
                 points: progress.points,
                 error: progress.error,
-                refused: progress.refused,
+                rejection: progress.refused,
             },
         },
         Step::Cancel(v1::CancelBackfill {}) => BackfillStep::Cancel,
     };
-    Ok(Change::Backfill {
+    Ok(SchemaChange::Backfill {
         database: message.database,
         query: message.query,
         step,
     })
 }
 
-fn number(state: BackfillState) -> v1::BackfillState {
+fn encode_state(state: BackfillState) -> v1::BackfillState {
     match state {
         BackfillState::Running => v1::BackfillState::Running,
         BackfillState::Finished => v1::BackfillState::Finished,
@@ -75,7 +80,7 @@ fn number(state: BackfillState) -> v1::BackfillState {
     }
 }
 
-fn state(number: i32) -> Result<BackfillState, String> {
+fn decode_state(number: i32) -> Result<BackfillState, String> {
     match v1::BackfillState::try_from(number) {
         Ok(v1::BackfillState::Running) => Ok(BackfillState::Running),
         Ok(v1::BackfillState::Finished) => Ok(BackfillState::Finished),
@@ -92,20 +97,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_step_arrives_as_it_was_sent() {
+    fn backfill_steps_round_trip() {
         let start = |from_ns| BackfillStep::Start {
             range: BackfillRange { from_ns, to_ns: 9 },
-            only_first: true,
+            if_never_run: true,
         };
         let progress = |state, times| BackfillStep::Progress {
-            of: Version(7),
+            created: Version(7),
             progress: BackfillProgress {
                 state,
                 times,
                 done_ns: 5,
                 points: 3,
                 error: Some("e".to_string()),
-                refused: Some("r".to_string()),
+                rejection: Some("r".to_string()),
             },
         };
         for step in [
@@ -118,17 +123,17 @@ mod tests {
             progress(BackfillState::Cancelled, None),
             BackfillStep::Cancel,
         ] {
-            let sent = message("db".to_string(), "q".to_string(), step.clone());
-            let Kind::Backfill(sent) = sent else {
-                panic!("{sent:?}");
+            let encoded = encode("db".to_string(), "q".to_string(), step.clone());
+            let Kind::Backfill(encoded) = encoded else {
+                panic!("{encoded:?}");
             };
-            let arrived = change(sent).unwrap();
-            let expected = Change::Backfill {
+            let decoded = decode(encoded).unwrap();
+            let expected = SchemaChange::Backfill {
                 database: "db".to_string(),
                 query: "q".to_string(),
                 step,
             };
-            assert_eq!(arrived, expected);
+            assert_eq!(decoded, expected);
         }
     }
 }

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use proto::v1::{self, ProposeRequest};
 use query::error::QueryError;
 use storage::migration::MigrationStep;
-use storage::{Change, DatabasePin, Engine, MeasurementScope, Schema, Version};
+use storage::{DatabasePin, Engine, MeasurementScope, Schema, SchemaChange, Version};
 
 use super::alter_message::encode_pin;
-use super::change_message::to_message;
+use super::change_message::encode_change;
 use super::cluster::Cluster;
-use super::error::FeedError;
+use super::error::ReplicationError;
 
 /// The time limit of a change. It exceeds the replicator's own limit (10 s), so that the client gets the replicator's
 /// error.
@@ -20,14 +20,14 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(12);
 const ELECTION_WAIT: Duration = Duration::from_secs(8);
 /// The error for schema changes on a cluster member that runs standalone. The other nodes would not learn of them, and
 /// the schemas would diverge permanently.
-const OF_CLUSTER: &str = "this node belongs to a cluster, so schema changes must reach all its nodes: \
+const STANDALONE_MEMBER_ERROR: &str = "this node belongs to a cluster, so schema changes must reach all its nodes: \
                           set cluster.enabled = true and start its replicator; to continue \
                           without the other nodes, make it a single-node cluster (hyperbytedb-replicator \
                           --force-new-cluster)";
 
 /// Applies schema changes: on this node if it is standalone, otherwise on all nodes of its cluster in the same order.
 #[derive(Clone)]
-pub struct Changes {
+pub struct SchemaChanger {
     engine: Arc<Engine>,
     cluster: Option<Arc<Cluster>>,
     pins: Vec<DatabasePin>,
@@ -39,7 +39,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::task::block_in_place(|| runtime.block_on(future))
 }
 
-impl Changes {
+impl SchemaChanger {
     /// `cluster` is `None` for a standalone node.
     #[must_use]
     pub fn new(engine: Arc<Engine>, cluster: Option<Arc<Cluster>>) -> Self {
@@ -63,13 +63,13 @@ impl Changes {
     ///
     /// # Errors
     /// When the schema rejects the change, or the cluster cannot agree on it now.
-    pub fn make(&self, change: &Change) -> Result<(), FeedError> {
+    pub fn apply(&self, change: &SchemaChange) -> Result<(), ReplicationError> {
         match &self.cluster {
             Some(cluster) => block_on(cluster.propose(change, &self.pins)),
-            None if self.engine.applied().cluster_id.is_some() => {
-                Err(FeedError::Refused(OF_CLUSTER.to_string()))
-            }
-            None => Ok(self.engine.change_pinned(change, &self.pins)?),
+            None if self.engine.applied().cluster_id.is_some() => Err(ReplicationError::Rejected(
+                STANDALONE_MEMBER_ERROR.to_string(),
+            )),
+            None => Ok(self.engine.apply_change_pinned(change, &self.pins)?),
         }
     }
 
@@ -78,10 +78,10 @@ impl Changes {
     ///
     /// # Errors
     /// When the node is syncing.
-    pub fn check_whole(&self) -> Result<(), FeedError> {
+    pub fn check_synced(&self) -> Result<(), ReplicationError> {
         match &self.cluster {
             Some(cluster) if !cluster.config.read_while_syncing && self.engine.is_syncing() => {
-                Err(FeedError::Syncing {
+                Err(ReplicationError::Syncing {
                     percent: cluster.progress.borrow().synced_percent,
                 })
             }
@@ -89,52 +89,52 @@ impl Changes {
         }
     }
 
-    /// Waits until this node has all changes that the cluster has made. Blocks like [`Changes::make`].
+    /// Waits until this node has all changes that the cluster has made. Blocks like [`SchemaChanger::make`].
     ///
     /// # Errors
     /// When the cluster does not respond.
-    pub fn catch_up(&self) -> Result<(), FeedError> {
+    pub fn catch_up(&self) -> Result<(), ReplicationError> {
         match &self.cluster {
             Some(cluster) => block_on(cluster.catch_up()),
             None => Ok(()),
         }
     }
 
-    /// As [`Changes::catch_up`], but waits for an election as long as a change does.
+    /// As [`SchemaChanger::catch_up`], but waits for an election as long as a change does.
     ///
     /// # Errors
     /// When the cluster does not respond.
-    pub fn catch_up_for_change(&self) -> Result<(), FeedError> {
+    pub fn catch_up_for_change(&self) -> Result<(), ReplicationError> {
         let deadline = Instant::now() + ELECTION_WAIT;
         loop {
             match self.catch_up() {
                 // Rounds have a minimum interval, so this does not spin.
-                Err(FeedError::Unavailable(_)) if Instant::now() < deadline => {}
+                Err(ReplicationError::Unavailable(_)) if Instant::now() < deadline => {}
                 outcome => return outcome,
             }
         }
     }
 
     /// Looks up the objects that a change refers to. If one is missing, another node may have just created it, so this
-    /// catches up with the cluster and retries. Blocks like [`Changes::make`].
+    /// catches up with the cluster and retries. Blocks like [`SchemaChanger::make`].
     ///
     /// # Errors
-    /// When `look` fails, or the cluster does not respond.
-    pub fn look<T>(
+    /// When `lookup` fails, or the cluster does not respond.
+    pub fn resolve<T>(
         &self,
-        look: impl Fn(&Schema) -> Result<T, QueryError>,
+        lookup: impl Fn(&Schema) -> Result<T, QueryError>,
     ) -> Result<T, QueryError> {
-        let look = |schema: &Schema| {
+        let lookup = |schema: &Schema| {
             self.pins.iter().try_for_each(|pin| schema.check_pin(pin))?;
-            look(schema)
+            lookup(schema)
         };
         let Some(cluster) = &self.cluster else {
-            return self.engine.with_schema(look);
+            return self.engine.with_schema(lookup);
         };
         block_on(cluster.wait_for_first_catch_up());
-        self.engine.with_schema(look).or_else(|_| {
+        self.engine.with_schema(lookup).or_else(|_| {
             self.catch_up()?;
-            self.engine.with_schema(look)
+            self.engine.with_schema(lookup)
         })
     }
 }
@@ -143,54 +143,62 @@ impl Cluster {
     /// Proposes a change to the cluster and waits until this node has applied it.
     ///
     /// # Errors
-    /// Like [`Changes::make`].
-    pub async fn propose(&self, change: &Change, pins: &[DatabasePin]) -> Result<(), FeedError> {
-        self.wait_for_time().await;
+    /// Like [`SchemaChanger::make`].
+    pub async fn propose(
+        &self,
+        change: &SchemaChange,
+        pins: &[DatabasePin],
+    ) -> Result<(), ReplicationError> {
+        self.wait_for_cluster_time().await;
         let request_id = uuid::Uuid::new_v4().into_bytes().to_vec();
         let mut request = tonic::Request::new(ProposeRequest {
             request_id: request_id.into(),
-            version: self.version_of(change).0,
+            version: self.version_for(change).0,
             change: Some(v1::Change {
                 pins: pins.iter().map(encode_pin).collect(),
-                ..to_message(change)?
+                ..encode_change(change)?
             }),
-            everywhere: self.is_for_all(change),
+            everywhere: self.waits_for_all_nodes(change),
         });
         request.set_timeout(CALL_TIMEOUT);
         let mut replicator = self.replicator.clone();
-        let answer = tokio::time::timeout(CALL_TIMEOUT, replicator.propose(request)).await;
-        let answer = match answer {
-            Ok(answer) => answer.map_err(|status| self.error_of(status))?.into_inner(),
+        let response = tokio::time::timeout(CALL_TIMEOUT, replicator.propose(request)).await;
+        let response = match response {
+            Ok(response) => response
+                .map_err(|status| self.convert_error(status))?
+                .into_inner(),
             Err(_) => {
-                return Err(FeedError::Unknown(format!(
+                return Err(ReplicationError::OutcomeUnknown(format!(
                     "the replicator did not respond within {CALL_TIMEOUT:?}"
                 )));
             }
         };
-        if !answer.not_applied.is_empty() {
+        if !response.not_applied.is_empty() {
             tracing::warn!(
-                nodes = answer.not_applied.join(", "),
+                nodes = response.not_applied.join(", "),
                 "schema change committed, but not applied on all nodes yet"
             );
         }
-        match answer.result {
-            Some(result) if !result.code.is_empty() => Err(FeedError::Refused(result.message)),
+        match response.result {
+            Some(result) if !result.code.is_empty() => {
+                Err(ReplicationError::Rejected(result.message))
+            }
             _ => Ok(()),
         }
     }
 
     /// The version to propose for a change. A delete must cover all stored points, including those with a later version
     /// from a node whose clock was ahead.
-    fn version_of(&self, change: &Change) -> Version {
+    fn version_for(&self, change: &SchemaChange) -> Version {
         let next = self.engine.next_version();
         let (database, measurement) = match change {
-            Change::DropMeasurement { database, name }
-            | Change::DropFields {
+            SchemaChange::DropMeasurement { database, name }
+            | SchemaChange::DropFields {
                 database,
                 measurement: name,
                 ..
             } => (database, Some(name.as_str())),
-            Change::Delete {
+            SchemaChange::Delete {
                 database,
                 measurements,
                 ..
@@ -209,21 +217,21 @@ impl Cluster {
     /// Returns true if the response waits for all reachable nodes. Suppose a client drops and recreates a database
     /// through one node and then writes through another. Without the wait, the other node could drop that write
     /// together with the old data.
-    fn is_for_all(&self, change: &Change) -> bool {
+    fn waits_for_all_nodes(&self, change: &SchemaChange) -> bool {
         match change {
-            Change::DropDatabase { .. }
-            | Change::DropPolicy { .. }
-            | Change::DropMeasurement { .. }
-            | Change::DropFields { .. }
-            | Change::AlterField(_)
-            | Change::RenameDatabase(_)
-            | Change::RenameMeasurement(_)
-            | Change::Delete { .. } => true,
-            Change::CreateDatabase { name, .. } | Change::CreatePolicy { name, .. } => {
+            SchemaChange::DropDatabase { .. }
+            | SchemaChange::DropPolicy { .. }
+            | SchemaChange::DropMeasurement { .. }
+            | SchemaChange::DropFields { .. }
+            | SchemaChange::AlterField(_)
+            | SchemaChange::RenameDatabase(_)
+            | SchemaChange::RenameMeasurement(_)
+            | SchemaChange::Delete { .. } => true,
+            SchemaChange::CreateDatabase { name, .. } | SchemaChange::CreatePolicy { name, .. } => {
                 self.was_dropped(name)
             }
             // Copies may reach any node, and so may writes that a migrated subscription must get.
-            Change::Migration(
+            SchemaChange::Migration(
                 MigrationStep::Apply { .. }
                 | MigrationStep::Link { .. }
                 | MigrationStep::Close { .. },

@@ -3,32 +3,32 @@
 use proto::v1::{self, change::Kind};
 use storage::migration::MigrationStep;
 use storage::{
-    Change, ContinuousQuery, MeasurementScope, PolicyChange, Privilege, SeriesPredicate,
+    ContinuousQuery, MeasurementScope, PolicyChange, Privilege, SchemaChange, SeriesPredicate,
     Subscription, Version,
 };
 
-use super::error::FeedError;
+use super::error::ReplicationError;
 use super::{alter_message, backfill};
 
 /// Converts a change to its message.
-pub(super) fn to_message(change: &Change) -> Result<v1::Change, FeedError> {
+pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, ReplicationError> {
     let kind = match change.clone() {
-        Change::CreateDatabase { name, policy } => database_message(name, policy),
-        Change::DropDatabase { name } => Kind::DropDatabase(v1::DropDatabase { name }),
-        Change::CreatePolicy {
+        SchemaChange::CreateDatabase { name, policy } => encode_create_database(name, policy),
+        SchemaChange::DropDatabase { name } => Kind::DropDatabase(v1::DropDatabase { name }),
+        SchemaChange::CreatePolicy {
             database,
             name,
             policy,
-        } => create_policy_message(database, name, policy),
-        Change::AlterPolicy {
+        } => encode_create_policy(database, name, policy),
+        SchemaChange::AlterPolicy {
             database,
             name,
             policy,
-        } => alter_policy_message(database, name, policy),
-        Change::DropPolicy { database, name } => {
+        } => encode_alter_policy(database, name, policy),
+        SchemaChange::DropPolicy { database, name } => {
             Kind::DropPolicy(v1::DropPolicy { database, name })
         }
-        Change::Delete {
+        SchemaChange::Delete {
             database,
             policy,
             measurements,
@@ -38,56 +38,60 @@ pub(super) fn to_message(change: &Change) -> Result<v1::Change, FeedError> {
         } => Kind::Delete(v1::Delete {
             database,
             policy,
-            measurements: scope_message(measurements)?,
-            series: predicate_bytes(&series)?.into(),
+            measurements: encode_scope(measurements)?,
+            series: encode_predicate(&series)?.into(),
             min_time,
             max_time,
         }),
-        Change::DropMeasurement { database, name } => Kind::DropMeasurement(v1::DropMeasurement {
-            database,
-            measurement: name,
-        }),
-        Change::DropFields {
+        SchemaChange::DropMeasurement { database, name } => {
+            Kind::DropMeasurement(v1::DropMeasurement {
+                database,
+                measurement: name,
+            })
+        }
+        SchemaChange::DropFields {
             database,
             measurement,
             fields,
-        } => drop_fields_message(database, measurement, fields),
-        Change::AlterField(change) => alter_message::of_field_change(change),
-        Change::RenameDatabase(name) => alter_message::of_database_rename(name),
-        Change::RenameMeasurement(rename) => alter_message::of_measurement_rename(rename),
-        Change::CreateUser { name, hash, admin } => {
+        } => encode_drop_fields(database, measurement, fields),
+        SchemaChange::AlterField(change) => alter_message::encode_field_change(change),
+        SchemaChange::RenameDatabase(name) => alter_message::encode_database_rename(name),
+        SchemaChange::RenameMeasurement(rename) => alter_message::encode_measurement_rename(rename),
+        SchemaChange::CreateUser { name, hash, admin } => {
             Kind::CreateUser(v1::CreateUser { name, hash, admin })
         }
-        Change::DropUser { name } => Kind::DropUser(v1::DropUser { name }),
-        Change::SetPassword {
+        SchemaChange::DropUser { name } => Kind::DropUser(v1::DropUser { name }),
+        SchemaChange::SetPassword {
             name,
             hash,
-            instead_of,
-        } => password_message(name, hash, instead_of),
-        Change::Grant {
+            expected_hash,
+        } => encode_set_password(name, hash, expected_hash),
+        SchemaChange::Grant {
             user,
             database,
             privilege,
-        } => grant_message(user, database, privilege),
-        Change::Revoke {
+        } => encode_grant(user, database, privilege),
+        SchemaChange::Revoke {
             user,
             database,
             privilege,
-        } => revoke_message(user, database, privilege),
-        Change::CreateContinuousQuery { database, query } => query_message(database, query),
-        Change::DropContinuousQuery { database, name } => {
+        } => encode_revoke(user, database, privilege),
+        SchemaChange::CreateContinuousQuery { database, query } => {
+            encode_continuous_query(database, query)
+        }
+        SchemaChange::DropContinuousQuery { database, name } => {
             Kind::DropContinuousQuery(v1::DropContinuousQuery { database, name })
         }
-        Change::Backfill {
+        SchemaChange::Backfill {
             database,
             query,
             step,
-        } => backfill::message(database, query, step),
-        Change::CreateSubscription {
+        } => backfill::encode(database, query, step),
+        SchemaChange::CreateSubscription {
             database,
             subscription,
-        } => subscription_message(database, subscription),
-        Change::DropSubscription {
+        } => encode_subscription(database, subscription),
+        SchemaChange::DropSubscription {
             database,
             policy,
             name,
@@ -96,7 +100,7 @@ pub(super) fn to_message(change: &Change) -> Result<v1::Change, FeedError> {
             policy,
             name,
         }),
-        Change::Migration(step) => migration_message(&step)?,
+        SchemaChange::Migration(step) => encode_migration(&step)?,
     };
     Ok(v1::Change {
         pins: Vec::new(),
@@ -104,28 +108,29 @@ pub(super) fn to_message(change: &Change) -> Result<v1::Change, FeedError> {
     })
 }
 
-fn migration_message(step: &MigrationStep) -> Result<Kind, FeedError> {
+fn encode_migration(step: &MigrationStep) -> Result<Kind, ReplicationError> {
     let json = serde_json::to_vec(step);
-    let json =
-        json.map_err(|error| FeedError::Refused(format!("the change cannot be sent: {error}")))?;
+    let json = json.map_err(|error| {
+        ReplicationError::Rejected(format!("the change cannot be sent: {error}"))
+    })?;
     Ok(Kind::Migration(json.into()))
 }
 
-fn migration_from_json(json: &[u8]) -> Result<Change, String> {
+fn decode_migration(json: &[u8]) -> Result<SchemaChange, String> {
     let step =
         serde_json::from_slice(json).map_err(|error| format!("invalid migration step: {error}"))?;
-    Ok(Change::Migration(step))
+    Ok(SchemaChange::Migration(step))
 }
 
-fn database_message(name: String, policy: Option<(String, PolicyChange)>) -> Kind {
+fn encode_create_database(name: String, policy: Option<(String, PolicyChange)>) -> Kind {
     let policy = policy.map(|(name, change)| v1::NamedPolicy {
         name,
-        change: Some(policy_message(change)),
+        change: Some(encode_policy(change)),
     });
     Kind::CreateDatabase(v1::CreateDatabase { name, policy })
 }
 
-fn policy_message(change: PolicyChange) -> v1::PolicyChange {
+fn encode_policy(change: PolicyChange) -> v1::PolicyChange {
     v1::PolicyChange {
         new_name: change.new_name,
         duration_ns: change.duration_ns,
@@ -137,15 +142,15 @@ fn policy_message(change: PolicyChange) -> v1::PolicyChange {
     }
 }
 
-fn create_policy_message(database: String, name: String, policy: PolicyChange) -> Kind {
+fn encode_create_policy(database: String, name: String, policy: PolicyChange) -> Kind {
     Kind::CreatePolicy(v1::CreatePolicy {
         database,
         name,
-        change: Some(policy_message(policy)),
+        change: Some(encode_policy(policy)),
     })
 }
 
-fn drop_fields_message(database: String, measurement: String, fields: Vec<String>) -> Kind {
+fn encode_drop_fields(database: String, measurement: String, fields: Vec<String>) -> Kind {
     Kind::DropFields(v1::DropFields {
         database,
         measurement,
@@ -153,15 +158,15 @@ fn drop_fields_message(database: String, measurement: String, fields: Vec<String
     })
 }
 
-fn grant_message(user: String, database: Option<String>, privilege: Privilege) -> Kind {
+fn encode_grant(user: String, database: Option<String>, privilege: Privilege) -> Kind {
     Kind::Grant(v1::Grant {
         user,
         database,
-        privilege: privilege_number(privilege),
+        privilege: encode_privilege(privilege),
     })
 }
 
-fn password_message(name: String, hash: String, instead_of: Option<String>) -> Kind {
+fn encode_set_password(name: String, hash: String, instead_of: Option<String>) -> Kind {
     Kind::SetPassword(v1::SetPassword {
         name,
         hash,
@@ -169,23 +174,23 @@ fn password_message(name: String, hash: String, instead_of: Option<String>) -> K
     })
 }
 
-fn revoke_message(user: String, database: Option<String>, privilege: Privilege) -> Kind {
+fn encode_revoke(user: String, database: Option<String>, privilege: Privilege) -> Kind {
     Kind::Revoke(v1::Revoke {
         user,
         database,
-        privilege: privilege_number(privilege),
+        privilege: encode_privilege(privilege),
     })
 }
 
-fn alter_policy_message(database: String, name: String, policy: PolicyChange) -> Kind {
+fn encode_alter_policy(database: String, name: String, policy: PolicyChange) -> Kind {
     Kind::AlterPolicy(v1::AlterPolicy {
         database,
         name,
-        change: Some(policy_message(policy)),
+        change: Some(encode_policy(policy)),
     })
 }
 
-fn policy_of(change: Option<v1::PolicyChange>) -> PolicyChange {
+fn decode_policy(change: Option<v1::PolicyChange>) -> PolicyChange {
     let change = change.unwrap_or_default();
     PolicyChange {
         new_name: change.new_name,
@@ -198,7 +203,9 @@ fn policy_of(change: Option<v1::PolicyChange>) -> PolicyChange {
     }
 }
 
-fn scope_message(scope: MeasurementScope) -> Result<Option<v1::delete::Measurements>, FeedError> {
+fn encode_scope(
+    scope: MeasurementScope,
+) -> Result<Option<v1::delete::Measurements>, ReplicationError> {
     Ok(match scope {
         MeasurementScope::All => None,
         MeasurementScope::One(name) => Some(v1::delete::Measurements::Measurement(name)),
@@ -207,12 +214,12 @@ fn scope_message(scope: MeasurementScope) -> Result<Option<v1::delete::Measureme
         }
         MeasurementScope::Fields(..) => {
             let message = "fields cannot be removed by a Delete change; use DropFields";
-            return Err(FeedError::Refused(message.to_string()));
+            return Err(ReplicationError::Rejected(message.to_string()));
         }
     })
 }
 
-fn query_message(database: String, query: ContinuousQuery) -> Kind {
+fn encode_continuous_query(database: String, query: ContinuousQuery) -> Kind {
     Kind::CreateContinuousQuery(v1::CreateContinuousQuery {
         database,
         name: query.name,
@@ -221,7 +228,7 @@ fn query_message(database: String, query: ContinuousQuery) -> Kind {
     })
 }
 
-fn subscription_message(database: String, subscription: Subscription) -> Kind {
+fn encode_subscription(database: String, subscription: Subscription) -> Kind {
     Kind::CreateSubscription(v1::CreateSubscription {
         database,
         policy: subscription.policy,
@@ -231,15 +238,16 @@ fn subscription_message(database: String, subscription: Subscription) -> Kind {
     })
 }
 
-fn predicate_bytes(series: &SeriesPredicate) -> Result<Vec<u8>, FeedError> {
+fn encode_predicate(series: &SeriesPredicate) -> Result<Vec<u8>, ReplicationError> {
     match series {
         SeriesPredicate::All => Ok(Vec::new()),
-        other => serde_json::to_vec(other)
-            .map_err(|error| FeedError::Refused(format!("the condition cannot be sent: {error}"))),
+        other => serde_json::to_vec(other).map_err(|error| {
+            ReplicationError::Rejected(format!("the condition cannot be sent: {error}"))
+        }),
     }
 }
 
-fn privilege_number(privilege: Privilege) -> i32 {
+fn encode_privilege(privilege: Privilege) -> i32 {
     let number = match privilege {
         Privilege::None => v1::Privilege::Unspecified,
         Privilege::Read => v1::Privilege::Read,
@@ -249,7 +257,7 @@ fn privilege_number(privilege: Privilege) -> i32 {
     number.into()
 }
 
-fn privilege_of(number: i32) -> Result<Privilege, String> {
+fn decode_privilege(number: i32) -> Result<Privilege, String> {
     match v1::Privilege::try_from(number) {
         Ok(v1::Privilege::Unspecified) => Ok(Privilege::None),
         Ok(v1::Privilege::Read) => Ok(Privilege::Read),
@@ -263,66 +271,66 @@ fn privilege_of(number: i32) -> Result<Privilege, String> {
 ///
 /// # Errors
 /// When this version does not know the change.
-pub(super) fn of_message(kind: Option<Kind>) -> Result<Change, String> {
+pub(super) fn decode_change(kind: Option<Kind>) -> Result<SchemaChange, String> {
     Ok(
         match kind.ok_or("schema change is not known to this version")? {
-            Kind::CreateDatabase(create) => Change::CreateDatabase {
+            Kind::CreateDatabase(create) => SchemaChange::CreateDatabase {
                 name: create.name,
                 policy: create
                     .policy
-                    .map(|policy| (policy.name, policy_of(policy.change))),
+                    .map(|policy| (policy.name, decode_policy(policy.change))),
             },
-            Kind::Migration(json) => migration_from_json(&json)?,
-            Kind::DropDatabase(drop) => Change::DropDatabase { name: drop.name },
-            Kind::CreatePolicy(create) => Change::CreatePolicy {
+            Kind::Migration(json) => decode_migration(&json)?,
+            Kind::DropDatabase(drop) => SchemaChange::DropDatabase { name: drop.name },
+            Kind::CreatePolicy(create) => SchemaChange::CreatePolicy {
                 database: create.database,
                 name: create.name,
-                policy: policy_of(create.change),
+                policy: decode_policy(create.change),
             },
-            Kind::AlterPolicy(alter) => Change::AlterPolicy {
+            Kind::AlterPolicy(alter) => SchemaChange::AlterPolicy {
                 database: alter.database,
                 name: alter.name,
-                policy: policy_of(alter.change),
+                policy: decode_policy(alter.change),
             },
-            Kind::DropPolicy(drop) => Change::DropPolicy {
+            Kind::DropPolicy(drop) => SchemaChange::DropPolicy {
                 database: drop.database,
                 name: drop.name,
             },
-            Kind::Delete(delete) => delete_of(delete)?,
-            Kind::DropMeasurement(drop) => Change::DropMeasurement {
+            Kind::Delete(delete) => decode_delete(delete)?,
+            Kind::DropMeasurement(drop) => SchemaChange::DropMeasurement {
                 database: drop.database,
                 name: drop.measurement,
             },
-            Kind::DropFields(drop) => Change::DropFields {
+            Kind::DropFields(drop) => SchemaChange::DropFields {
                 database: drop.database,
                 measurement: drop.measurement,
                 fields: drop.fields,
             },
-            Kind::AlterField(alter) => alter_message::field_change(alter)?,
-            Kind::RenameDatabase(name) => alter_message::database_rename(name),
-            Kind::RenameMeasurement(rename) => alter_message::measurement_rename(rename)?,
-            Kind::CreateUser(create) => Change::CreateUser {
+            Kind::AlterField(alter) => alter_message::decode_field_change(alter)?,
+            Kind::RenameDatabase(name) => alter_message::decode_database_rename(name),
+            Kind::RenameMeasurement(rename) => alter_message::decode_measurement_rename(rename)?,
+            Kind::CreateUser(create) => SchemaChange::CreateUser {
                 name: create.name,
                 hash: create.hash,
                 admin: create.admin,
             },
-            Kind::DropUser(drop) => Change::DropUser { name: drop.name },
-            Kind::SetPassword(set) => Change::SetPassword {
+            Kind::DropUser(drop) => SchemaChange::DropUser { name: drop.name },
+            Kind::SetPassword(set) => SchemaChange::SetPassword {
                 name: set.name,
                 hash: set.hash,
-                instead_of: set.instead_of,
+                expected_hash: set.instead_of,
             },
-            Kind::Grant(grant) => Change::Grant {
-                privilege: privilege_of(grant.privilege)?,
+            Kind::Grant(grant) => SchemaChange::Grant {
+                privilege: decode_privilege(grant.privilege)?,
                 user: grant.user,
                 database: grant.database,
             },
-            Kind::Revoke(revoke) => Change::Revoke {
-                privilege: privilege_of(revoke.privilege)?,
+            Kind::Revoke(revoke) => SchemaChange::Revoke {
+                privilege: decode_privilege(revoke.privilege)?,
                 user: revoke.user,
                 database: revoke.database,
             },
-            Kind::CreateContinuousQuery(create) => Change::CreateContinuousQuery {
+            Kind::CreateContinuousQuery(create) => SchemaChange::CreateContinuousQuery {
                 database: create.database,
                 query: ContinuousQuery {
                     name: create.name,
@@ -331,13 +339,13 @@ pub(super) fn of_message(kind: Option<Kind>) -> Result<Change, String> {
                     created: Version::ZERO,
                 },
             },
-            Kind::Backfill(message) => backfill::change(message)?,
-            Kind::DropContinuousQuery(drop) => Change::DropContinuousQuery {
+            Kind::Backfill(message) => backfill::decode(message)?,
+            Kind::DropContinuousQuery(drop) => SchemaChange::DropContinuousQuery {
                 database: drop.database,
                 name: drop.name,
             },
-            Kind::CreateSubscription(create) => subscription_of(create),
-            Kind::DropSubscription(drop) => Change::DropSubscription {
+            Kind::CreateSubscription(create) => decode_subscription(create),
+            Kind::DropSubscription(drop) => SchemaChange::DropSubscription {
                 database: drop.database,
                 policy: drop.policy,
                 name: drop.name,
@@ -349,13 +357,13 @@ pub(super) fn of_message(kind: Option<Kind>) -> Result<Change, String> {
     )
 }
 
-fn delete_of(delete: v1::Delete) -> Result<Change, String> {
+fn decode_delete(delete: v1::Delete) -> Result<SchemaChange, String> {
     let series = match delete.series.as_ref() {
         [] => SeriesPredicate::All,
         bytes => serde_json::from_slice(bytes)
             .map_err(|error| format!("the condition of a delete is corrupt: {error}"))?,
     };
-    Ok(Change::Delete {
+    Ok(SchemaChange::Delete {
         database: delete.database,
         policy: delete.policy,
         measurements: match delete.measurements {
@@ -371,8 +379,8 @@ fn delete_of(delete: v1::Delete) -> Result<Change, String> {
     })
 }
 
-fn subscription_of(create: v1::CreateSubscription) -> Change {
-    Change::CreateSubscription {
+fn decode_subscription(create: v1::CreateSubscription) -> SchemaChange {
+    SchemaChange::CreateSubscription {
         database: create.database,
         subscription: Subscription {
             name: create.name,
@@ -391,13 +399,13 @@ mod tests {
         text.to_string()
     }
 
-    fn of_databases() -> Vec<Change> {
+    fn database_changes() -> Vec<SchemaChange> {
         let policy = PolicyChange {
             duration_ns: Some(7),
             default: true,
             ..PolicyChange::default()
         };
-        let delete = |measurements, series| Change::Delete {
+        let delete = |measurements, series| SchemaChange::Delete {
             database: text("db"),
             policy: None,
             measurements,
@@ -406,22 +414,22 @@ mod tests {
             max_time: 5,
         };
         vec![
-            Change::CreateDatabase {
+            SchemaChange::CreateDatabase {
                 name: text("db"),
                 policy: Some((text("p"), policy.clone())),
             },
-            Change::DropDatabase { name: text("db") },
-            Change::CreatePolicy {
+            SchemaChange::DropDatabase { name: text("db") },
+            SchemaChange::CreatePolicy {
                 database: text("db"),
                 name: text("p"),
                 policy: policy.clone(),
             },
-            Change::AlterPolicy {
+            SchemaChange::AlterPolicy {
                 database: text("db"),
                 name: text("p"),
                 policy,
             },
-            Change::DropPolicy {
+            SchemaChange::DropPolicy {
                 database: text("db"),
                 name: text("p"),
             },
@@ -434,11 +442,11 @@ mod tests {
                 ]),
             ),
             delete(MeasurementScope::One(text("m")), SeriesPredicate::All),
-            Change::DropMeasurement {
+            SchemaChange::DropMeasurement {
                 database: text("db"),
                 name: text("m"),
             },
-            Change::DropFields {
+            SchemaChange::DropFields {
                 database: text("db"),
                 measurement: text("m"),
                 fields: vec![text("f"), text("g")],
@@ -446,32 +454,32 @@ mod tests {
         ]
     }
 
-    fn of_users_and_queries() -> Vec<Change> {
-        let grant = |privilege| Change::Grant {
+    fn user_and_query_changes() -> Vec<SchemaChange> {
+        let grant = |privilege| SchemaChange::Grant {
             user: text("u"),
             database: Some(text("db")),
             privilege,
         };
         vec![
-            Change::CreateUser {
+            SchemaChange::CreateUser {
                 name: text("u"),
                 hash: text("h"),
                 admin: true,
             },
-            Change::DropUser { name: text("u") },
-            Change::SetPassword {
+            SchemaChange::DropUser { name: text("u") },
+            SchemaChange::SetPassword {
                 name: text("u"),
                 hash: text("h"),
-                instead_of: Some(text("g")),
+                expected_hash: Some(text("g")),
             },
             grant(Privilege::Read),
             grant(Privilege::None),
-            Change::Revoke {
+            SchemaChange::Revoke {
                 user: text("u"),
                 database: None,
                 privilege: Privilege::All,
             },
-            Change::CreateContinuousQuery {
+            SchemaChange::CreateContinuousQuery {
                 database: text("db"),
                 query: ContinuousQuery {
                     name: text("q"),
@@ -480,11 +488,11 @@ mod tests {
                     created: Version::ZERO,
                 },
             },
-            Change::DropContinuousQuery {
+            SchemaChange::DropContinuousQuery {
                 database: text("db"),
                 name: text("q"),
             },
-            Change::CreateSubscription {
+            SchemaChange::CreateSubscription {
                 database: text("db"),
                 subscription: Subscription {
                     name: text("s"),
@@ -493,7 +501,7 @@ mod tests {
                     destinations: vec![text("http://a"), text("http://b")],
                 },
             },
-            Change::DropSubscription {
+            SchemaChange::DropSubscription {
                 database: text("db"),
                 policy: text("p"),
                 name: text("s"),
@@ -501,7 +509,7 @@ mod tests {
         ]
     }
 
-    fn of_alterations() -> Vec<Change> {
+    fn alter_changes() -> Vec<SchemaChange> {
         let name = storage::NameChange {
             from: text("a"),
             to: text("b"),
@@ -512,14 +520,14 @@ mod tests {
             }],
         };
         vec![
-            Change::AlterField(storage::FieldChange {
+            SchemaChange::AlterField(storage::FieldChange {
                 database: text("db"),
                 measurement: text("m"),
                 field: text("f"),
                 declared: storage::DeclaredType(points::FieldType::Unsigned),
             }),
-            Change::RenameDatabase(name.clone()),
-            Change::RenameMeasurement(storage::MeasurementRename {
+            SchemaChange::RenameDatabase(name.clone()),
+            SchemaChange::RenameMeasurement(storage::MeasurementRename {
                 database: text("db"),
                 name,
                 renames_seen: 3,
@@ -528,11 +536,17 @@ mod tests {
     }
 
     #[test]
-    fn every_change_arrives_as_it_was_sent() {
-        for change in [of_databases(), of_users_and_queries(), of_alterations()].concat() {
-            let sent = to_message(&change).unwrap();
-            assert_eq!(of_message(sent.kind).unwrap(), change);
+    fn changes_round_trip() {
+        for change in [
+            database_changes(),
+            user_and_query_changes(),
+            alter_changes(),
+        ]
+        .concat()
+        {
+            let encoded = encode_change(&change).unwrap();
+            assert_eq!(decode_change(encoded.kind).unwrap(), change);
         }
-        assert!(of_message(None).is_err());
+        assert!(decode_change(None).is_err());
     }
 }

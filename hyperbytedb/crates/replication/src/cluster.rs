@@ -10,7 +10,7 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use proto::ClusterError;
 use proto::config::{self, REPLICATOR_SOCKET};
-use proto::limits::MESSAGE_BYTES_MAX;
+use proto::limits::MAX_MESSAGE_BYTES;
 use proto::v1::replicator_client::ReplicatorClient;
 use proto::v1::{PeerProgress, StatusRequest, StatusResponse};
 use storage::Engine;
@@ -19,35 +19,35 @@ use tokio::sync::watch;
 use tokio_util::either::Either;
 use tonic::transport::{Channel, Endpoint};
 
-use super::error::FeedError;
+use super::error::ReplicationError;
 
 /// The time for which a status response of the replicator is cached.
-const STATUS_AGE: Duration = Duration::from_secs(1);
+const STATUS_CACHE_TTL: Duration = Duration::from_secs(1);
 /// The time limit of a status request to the replicator.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of recently dropped names to remember.
-const DROPPED_MAX: usize = 256;
+const MAX_DROPPED_NAMES: usize = 256;
 /// The time for which a name counts as recently dropped.
-const DROPPED_AGE: Duration = Duration::from_secs(60);
+const DROPPED_NAME_TTL: Duration = Duration::from_secs(60);
 /// The period after a start in which requests wait for the cluster time.
-const TIME_WAIT: Duration = Duration::from_secs(5);
+const CLUSTER_TIME_WAIT: Duration = Duration::from_secs(5);
 
 /// The latest progress report of the replicator.
 #[derive(Debug, Clone, Default)]
-pub struct Progress {
+pub struct ReplicatorProgress {
     /// The number of nodes in the cluster, including this one; 0 before the first report.
     pub members: usize,
     pub peers: Vec<PeerProgress>,
     /// The time until which this node is responsible for work that only one node does.
-    pub leads_until: Option<Instant>,
+    pub lease_until: Option<Instant>,
     /// The bytes consumed from the current Follow stream.
-    pub consumed: u64,
+    pub consumed_bytes: u64,
     /// The percentage of the missing data that has been copied from other nodes.
     pub synced_percent: u32,
     /// The replicator has reported the cluster time.
-    pub knows_time: bool,
+    pub has_cluster_time: bool,
     /// The reason why other nodes no longer accept data from this one; empty if they do.
-    pub put_out: String,
+    pub expulsion_reason: String,
 }
 
 /// This node's view of its cluster.
@@ -55,28 +55,28 @@ pub struct Cluster {
     pub engine: Arc<Engine>,
     pub config: config::Cluster,
     pub replicator: ReplicatorClient<Channel>,
-    pub progress: watch::Sender<Progress>,
+    pub progress: watch::Sender<ReplicatorProgress>,
     /// The number of the current Follow stream. A newer stream ends the older one.
-    pub follow: watch::Sender<u64>,
+    pub follow_generation: watch::Sender<u64>,
     pub read_index: super::schema::ReadIndexRounds,
     pub run_errors: super::last_runs::RunErrors,
     status: tokio::sync::Mutex<Option<(Instant, StatusResponse)>>,
-    dropped: Mutex<VecDeque<(Instant, String)>>,
-    began: Instant,
+    recently_dropped: Mutex<VecDeque<(Instant, String)>>,
+    started: Instant,
 }
 
 /// The address of the node's other process.
 #[derive(Debug, Clone)]
-enum Address {
+enum ReplicatorAddress {
     Unix(PathBuf),
     Tcp(String),
 }
 
-impl Address {
-    fn of_replicator(config: &config::Cluster) -> Self {
+impl ReplicatorAddress {
+    fn from_config(config: &config::Cluster) -> Self {
         match config.replicator_grpc_addr.as_str() {
-            "" => Address::Unix(config.socket(REPLICATOR_SOCKET).into()),
-            address => Address::Tcp(address.to_string()),
+            "" => ReplicatorAddress::Unix(config.socket_path(REPLICATOR_SOCKET).into()),
+            address => ReplicatorAddress::Tcp(address.to_string()),
         }
     }
 
@@ -90,10 +90,10 @@ impl Address {
             let address = self.clone();
             async move {
                 Ok::<_, std::io::Error>(match address {
-                    Address::Unix(path) => {
+                    ReplicatorAddress::Unix(path) => {
                         TokioIo::new(Either::Left(UnixStream::connect(path).await?))
                     }
-                    Address::Tcp(address) => {
+                    ReplicatorAddress::Tcp(address) => {
                         TokioIo::new(Either::Right(TcpStream::connect(address).await?))
                     }
                 })
@@ -106,38 +106,38 @@ impl Cluster {
     /// Creates the state of a node from `config`, without connecting to the replicator.
     #[must_use]
     pub fn new(engine: Arc<Engine>, config: config::Cluster) -> Self {
-        let replicator = ReplicatorClient::new(Address::of_replicator(&config).channel())
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        let replicator = ReplicatorClient::new(ReplicatorAddress::from_config(&config).channel())
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES);
         Self {
-            began: Instant::now(),
+            started: Instant::now(),
             engine,
             config,
             replicator,
-            progress: watch::Sender::new(Progress::default()),
-            follow: watch::Sender::new(0),
+            progress: watch::Sender::new(ReplicatorProgress::default()),
+            follow_generation: watch::Sender::new(0),
             read_index: super::schema::ReadIndexRounds::default(),
             run_errors: super::last_runs::RunErrors::default(),
             status: tokio::sync::Mutex::new(None),
-            dropped: Mutex::new(VecDeque::new()),
+            recently_dropped: Mutex::new(VecDeque::new()),
         }
     }
 
     /// The configured address of the replicator.
     #[must_use]
     pub fn replicator_address(&self) -> String {
-        match Address::of_replicator(&self.config) {
-            Address::Unix(path) => path.display().to_string(),
-            Address::Tcp(address) => address,
+        match ReplicatorAddress::from_config(&self.config) {
+            ReplicatorAddress::Unix(path) => path.display().to_string(),
+            ReplicatorAddress::Tcp(address) => address,
         }
     }
 
     /// Converts an error of a replicator call to an error for clients.
-    pub fn error_of(&self, status: tonic::Status) -> FeedError {
+    pub fn convert_error(&self, status: tonic::Status) -> ReplicationError {
         // Tonic itself creates this error when it cannot connect.
         let has_code = status.metadata().contains_key(proto::error::CODE_HEADER);
         if status.code() == tonic::Code::Unavailable && !has_code {
-            return FeedError::ReplicatorDown {
+            return ReplicationError::ReplicatorDown {
                 address: self.replicator_address(),
                 message: status.message().to_string(),
             };
@@ -149,32 +149,34 @@ impl Cluster {
     ///
     /// # Errors
     /// When the replicator does not respond.
-    pub async fn status(&self) -> Result<StatusResponse, FeedError> {
-        let mut held = self.status.lock().await;
-        if let Some((at, status)) = held.as_ref()
-            && at.elapsed() < STATUS_AGE
+    pub async fn status(&self) -> Result<StatusResponse, ReplicationError> {
+        let mut cached = self.status.lock().await;
+        if let Some((fetched_at, status)) = cached.as_ref()
+            && fetched_at.elapsed() < STATUS_CACHE_TTL
         {
             return Ok(status.clone());
         }
         let mut request = tonic::Request::new(StatusRequest {});
         request.set_timeout(STATUS_TIMEOUT);
-        let answer = self.replicator.clone().status(request).await;
-        let status = answer.map_err(|status| self.error_of(status))?.into_inner();
-        *held = Some((Instant::now(), status.clone()));
+        let response = self.replicator.clone().status(request).await;
+        let status = response
+            .map_err(|status| self.convert_error(status))?
+            .into_inner();
+        *cached = Some((Instant::now(), status.clone()));
         Ok(status)
     }
 
     /// Returns true if this node does the work that only one node does, such as continuous queries.
     #[must_use]
-    pub fn leads(&self) -> bool {
-        let until = self.progress.borrow().leads_until;
+    pub fn is_leader(&self) -> bool {
+        let until = self.progress.borrow().lease_until;
         until.is_some_and(|until| Instant::now() < until)
     }
 
     /// The number of nodes in the cluster, including this one. Before the replicator's first report, the configured
     /// peers are counted.
     #[must_use]
-    pub fn members(&self) -> usize {
+    pub fn member_count(&self) -> usize {
         match self.progress.borrow().members {
             0 => config::parse_peers(&self.config.peers, false).map_or(1, |peers| peers.len() + 1),
             members => members,
@@ -183,35 +185,36 @@ impl Cluster {
 
     /// Shortly after a start, waits until the replicator has reported the cluster time. This must happen before any
     /// change gets a version: a version from a clock that is ahead would win over all later changes.
-    pub async fn wait_for_time(&self) {
-        if self.progress.borrow().knows_time || self.began.elapsed() >= TIME_WAIT {
+    pub async fn wait_for_cluster_time(&self) {
+        if self.progress.borrow().has_cluster_time || self.started.elapsed() >= CLUSTER_TIME_WAIT {
             return;
         }
         let mut progress = self.progress.subscribe();
-        let told = async {
-            let told = progress.wait_for(|progress| progress.knows_time);
-            told.await.map(drop)
+        let time_reported = async {
+            let changed = progress.wait_for(|progress| progress.has_cluster_time);
+            changed.await.map(drop)
         };
         // After the timeout, the node relies on its own clock.
-        let _over = tokio::time::timeout_at((self.began + TIME_WAIT).into(), told).await;
+        let _timed_out =
+            tokio::time::timeout_at((self.started + CLUSTER_TIME_WAIT).into(), time_reported).await;
     }
 
     /// Rejects writes that would not reach the other nodes.
     ///
     /// # Errors
     /// When this node was expelled from the cluster.
-    pub fn check_member(&self) -> Result<(), FeedError> {
+    pub fn check_member(&self) -> Result<(), ReplicationError> {
         let progress = self.progress.borrow();
-        match progress.put_out.as_str() {
+        match progress.expulsion_reason.as_str() {
             "" => Ok(()),
-            reason => Err(FeedError::PutOut(reason.to_string())),
+            reason => Err(ReplicationError::Expelled(reason.to_string())),
         }
     }
 
     /// Records that a name was dropped.
-    pub fn note_dropped(&self, name: &str) {
-        let mut dropped = self.dropped.lock();
-        if dropped.len() >= DROPPED_MAX {
+    pub fn record_dropped(&self, name: &str) {
+        let mut dropped = self.recently_dropped.lock();
+        if dropped.len() >= MAX_DROPPED_NAMES {
             dropped.pop_front();
         }
         dropped.push_back((Instant::now(), name.to_string()));
@@ -220,8 +223,8 @@ impl Cluster {
     /// Returns true if a name was dropped within the last minute.
     #[must_use]
     pub fn was_dropped(&self, name: &str) -> bool {
-        let mut dropped = self.dropped.lock();
-        dropped.retain(|(at, _)| at.elapsed() < DROPPED_AGE);
-        dropped.iter().any(|(_, held)| held == name)
+        let mut dropped = self.recently_dropped.lock();
+        dropped.retain(|(dropped_at, _)| dropped_at.elapsed() < DROPPED_NAME_TTL);
+        dropped.iter().any(|(_, dropped_name)| dropped_name == name)
     }
 }

@@ -8,13 +8,13 @@ use storage::StorageError;
 
 /// The reason why the cluster did not fulfil a request.
 #[derive(Debug, Clone, thiserror::Error)]
-pub enum FeedError {
+pub enum ReplicationError {
     /// The schema rejects the change, or this node cannot apply it.
     #[error("{0}")]
     Storage(#[from] StorageError),
     /// With the message of the node that rejected it.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     #[error(
         "the replicator of this node does not respond ({address}): {message}; writes and queries still work"
     )]
@@ -28,10 +28,10 @@ pub enum FeedError {
     )]
     Syncing { percent: u32 },
     #[error("this node rejects writes because they cannot be replicated: {0}")]
-    PutOut(String),
+    Expelled(String),
     /// The change may have been applied, or may still be.
     #[error("outcome unknown: {0}")]
-    Unknown(String),
+    OutcomeUnknown(String),
     /// This node has stored the write and is replicating it, but it has not reached the requested number of nodes.
     #[error(
         "outcome unknown: stored on {stored} of {members} nodes after {waited:?}, still replicating to \
@@ -44,23 +44,23 @@ pub enum FeedError {
     },
 }
 
-impl From<ClusterError> for FeedError {
+impl From<ClusterError> for ReplicationError {
     fn from(error: ClusterError) -> Self {
         match error.code {
             ErrorCode::SchemaRefused | ErrorCode::MembersRefused | ErrorCode::Malformed => {
-                FeedError::Refused(error.message)
+                ReplicationError::Rejected(error.message)
             }
-            ErrorCode::OutcomeUnknown => FeedError::Unknown(error.message),
-            _ => FeedError::Unavailable(error.message),
+            ErrorCode::OutcomeUnknown => ReplicationError::OutcomeUnknown(error.message),
+            _ => ReplicationError::Unavailable(error.message),
         }
     }
 }
 
-impl From<FeedError> for QueryError {
-    fn from(error: FeedError) -> Self {
+impl From<ReplicationError> for QueryError {
+    fn from(error: ReplicationError) -> Self {
         match error {
-            FeedError::Storage(error) => error.into(),
-            FeedError::Refused(message) => QueryError::Invalid(message),
+            ReplicationError::Storage(error) => error.into(),
+            ReplicationError::Rejected(message) => QueryError::Invalid(message),
             other => QueryError::Unavailable(other.to_string()),
         }
     }

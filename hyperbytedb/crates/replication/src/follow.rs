@@ -12,14 +12,14 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::cluster::Cluster;
-use super::convert::{blocking, storage_error};
+use super::convert::{run_blocking, storage_status};
 
 /// The number of entry bytes in one item.
 const CHUNK_BYTES: usize = 1 << 20;
 /// The number of items that may wait to be sent.
-const QUEUE: usize = 4;
+const ITEM_QUEUE_CAPACITY: usize = 4;
 /// The interval at which the WAL position is reported while only entries of other nodes are added.
-const ADVANCE_EACH: Duration = Duration::from_millis(500);
+const ADVANCE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Follows the WAL from a position.
 ///
@@ -29,7 +29,7 @@ pub fn follow(
     cluster: Arc<Cluster>,
     request: FollowRequest,
 ) -> Result<impl Stream<Item = Result<FollowItem, Status>>, Status> {
-    let log_id = cluster.engine.identity().log_id;
+    let log_id = cluster.engine.identity().wal_id;
     if request.log_id != log_id {
         let message = format!(
             "this node's WAL has ID {log_id:016x}, not {:016x}: it was lost or restored; restart replication",
@@ -37,58 +37,65 @@ pub fn follow(
         );
         return Err(ClusterError::new(ErrorCode::OtherLog, message).into());
     }
-    cluster.follow.send_modify(|number| *number += 1);
-    let number = *cluster.follow.borrow();
+    cluster
+        .follow_generation
+        .send_modify(|generation| *generation += 1);
+    let generation = *cluster.follow_generation.borrow();
     // Reset the count of the previous stream.
     cluster
         .progress
-        .send_modify(|progress| progress.consumed = 0);
-    let (items, receiver) = mpsc::channel(QUEUE);
+        .send_modify(|progress| progress.consumed_bytes = 0);
+    let (items, receiver) = mpsc::channel(ITEM_QUEUE_CAPACITY);
     tokio::spawn(async move {
-        let mut newer = cluster.follow.subscribe();
-        let superseded = async { newer.wait_for(|latest| *latest != number).await.map(drop) };
-        let ended = tokio::select! {
+        let mut generations = cluster.follow_generation.subscribe();
+        let superseded = async {
+            generations
+                .wait_for(|latest| *latest != generation)
+                .await
+                .map(drop)
+        };
+        let result = tokio::select! {
             _ = superseded => {
                 Err(ClusterError::new(ErrorCode::Superseded, "superseded by a newer Follow stream").into())
             }
-            ended = send_all(&cluster, &request, &items) => ended,
+            result = stream_entries(&cluster, &request, &items) => result,
         };
-        if let Err(status) = ended {
+        if let Err(status) = result {
             // The receiver may be gone.
-            let _gone = items.send(Err(status)).await;
+            let _ignored = items.send(Err(status)).await;
         }
     });
     Ok(ReceiverStream::new(receiver))
 }
 
 /// Sends new entries until the receiver is gone.
-async fn send_all(
+async fn stream_entries(
     cluster: &Arc<Cluster>,
     request: &FollowRequest,
     items: &mpsc::Sender<Result<FollowItem, Status>>,
 ) -> Result<(), Status> {
     let mut after = request.after;
-    let mut sent = 0_u64;
+    let mut sent_bytes = 0_u64;
     let mut positions = cluster.engine.watch_positions();
     let mut progress = cluster.progress.subscribe();
     loop {
         let engine = cluster.engine.clone();
-        let found = blocking(move || {
+        let batch = run_blocking(move || {
             engine
-                .own_entries(after, CHUNK_BYTES)
-                .map_err(|error| storage_error(&error))
+                .local_entries(after, CHUNK_BYTES)
+                .map_err(|error| storage_status(&error))
         })
         .await?;
         let mut parts = Vec::new();
-        if let Some(gap) = found.gap {
+        if let Some(gap) = batch.gap {
             parts.push(Item::Gap(FollowGap {
                 after: gap.after,
                 through: gap.through,
             }));
         }
-        if !found.entries.is_empty() {
-            let entries = found.entries.into_iter().map(|(position, data)| {
-                sent += data.len() as u64;
+        if !batch.entries.is_empty() {
+            let entries = batch.entries.into_iter().map(|(position, data)| {
+                sent_bytes += data.len() as u64;
                 Entry { position, data }
             });
             parts.push(Item::Entries(Entries {
@@ -96,10 +103,10 @@ async fn send_all(
             }));
         }
         let is_idle = parts.is_empty();
-        if is_idle && found.through > after {
-            parts.push(Item::Advance(found.through));
+        if is_idle && batch.through > after {
+            parts.push(Item::Advance(batch.through));
         }
-        after = found.through;
+        after = batch.through;
         for item in parts {
             let item = FollowItem { item: Some(item) };
             if items.send(Ok(item)).await.is_err() {
@@ -107,25 +114,27 @@ async fn send_all(
             }
         }
         let window = request.window_bytes.max(CHUNK_BYTES as u64);
-        if sent >= window {
-            let taken = async {
-                let taken = progress.wait_for(|progress| sent < progress.consumed + window);
-                taken.await.map(drop)
+        if sent_bytes >= window {
+            let window_open = async {
+                let changed =
+                    progress.wait_for(|progress| sent_bytes < progress.consumed_bytes + window);
+                changed.await.map(drop)
             };
             tokio::select! {
-                _ = taken => {}
+                _ = window_open => {}
                 () = items.closed() => return Ok(()),
             }
         }
         if is_idle {
-            let comes = async {
-                let comes = positions.wait_for(|now| now.own > after && now.durable > after);
-                comes.await.map(drop)
+            let new_entries = async {
+                let changed =
+                    positions.wait_for(|current| current.local > after && current.durable > after);
+                changed.await.map(drop)
             };
             tokio::select! {
-                _ = comes => {}
+                _ = new_entries => {}
                 () = items.closed() => return Ok(()),
-                () = tokio::time::sleep(ADVANCE_EACH) => {}
+                () = tokio::time::sleep(ADVANCE_INTERVAL) => {}
             }
         }
     }

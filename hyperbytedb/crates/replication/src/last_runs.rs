@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use parking_lot::Mutex;
-use proto::limits::{LAST_RUNS_MAX, RUN_ERROR_BYTES_MAX};
+use proto::limits::{MAX_LAST_RUNS, MAX_RUN_ERROR_BYTES};
 use proto::v1::{self, RunOutcome};
 use storage::{ContinuousQuery, LastRun, Result};
 
@@ -29,17 +29,17 @@ impl RunErrors {
     ) {
         let key = (database.to_string(), query.name.clone());
         let mut outcomes = self.0.lock();
-        let before = outcomes.get(&key);
-        if error.is_none() && before.is_none_or(|before| before.error.is_none()) {
+        let previous = outcomes.get(&key);
+        if error.is_none() && previous.is_none_or(|previous| previous.error.is_none()) {
             return;
         }
-        let shortened =
-            |error: &str| error[..error.floor_char_boundary(RUN_ERROR_BYTES_MAX)].to_string();
+        let truncate =
+            |error: &str| error[..error.floor_char_boundary(MAX_RUN_ERROR_BYTES)].to_string();
         let outcome = RunOutcome {
             query_created: query.created.0,
             ended_ns: now_ns,
             failures,
-            error: error.map(shortened),
+            error: error.map(truncate),
         };
         outcomes.insert(key, outcome);
     }
@@ -62,8 +62,8 @@ impl RunErrors {
             .filter_map(|run| Some((run, run.outcome.as_ref()?)))
         {
             let key = (run.database.clone(), run.name.clone());
-            let is_older = |known: &RunOutcome| {
-                known.ended_ns < outcome.ended_ns || known.ended_ns > latest_ns
+            let is_older = |existing: &RunOutcome| {
+                existing.ended_ns < outcome.ended_ns || existing.ended_ns > latest_ns
             };
             if outcome.ended_ns <= latest_ns && outcomes.get(&key).is_none_or(is_older) {
                 outcomes.insert(key, outcome.clone());
@@ -73,16 +73,16 @@ impl RunErrors {
 }
 
 /// The last runs known to this node.
-pub fn told(cluster: &Cluster) -> Vec<v1::LastRun> {
+pub fn collect(cluster: &Cluster) -> Vec<v1::LastRun> {
     let mut runs = Vec::new();
     cluster.engine.with_schema(|schema| {
         let mut outcomes = cluster.run_errors.0.lock();
         // The outcomes of dropped queries are discarded.
-        let mut before = std::mem::take(&mut *outcomes);
+        let mut previous = std::mem::take(&mut *outcomes);
         for database in schema.databases.values() {
             for query in &database.continuous_queries {
                 let key = (database.name.clone(), query.name.clone());
-                let (at_ns, outcome) = (schema.last_runs.get(&key), before.remove(&key));
+                let (at_ns, outcome) = (schema.last_runs.get(&key), previous.remove(&key));
                 if at_ns.is_none() && outcome.is_none() {
                     continue;
                 }
@@ -96,7 +96,7 @@ pub fn told(cluster: &Cluster) -> Vec<v1::LastRun> {
             }
         }
     });
-    runs.truncate(LAST_RUNS_MAX);
+    runs.truncate(MAX_LAST_RUNS);
     runs
 }
 
@@ -104,25 +104,25 @@ pub fn told(cluster: &Cluster) -> Vec<v1::LastRun> {
 ///
 /// # Errors
 /// When the catalog cannot be written.
-pub fn learn(cluster: &Cluster, told: &[v1::LastRun]) -> Result<()> {
+pub fn merge_reported(cluster: &Cluster, reported: &[v1::LastRun]) -> Result<()> {
     let (engine, skew_ms) = (&cluster.engine, cluster.config.max_clock_skew_ms);
-    let known = engine.last_runs();
-    let known: HashMap<(&str, &str), i64> = known
+    let local_runs = engine.last_runs();
+    let local_runs: HashMap<(&str, &str), i64> = local_runs
         .iter()
         .map(|run| ((run.database.as_str(), run.name.as_str()), run.at_ns))
         .collect();
     let skew_ns = i64::try_from(skew_ms.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
     let latest = engine.now_ns().saturating_add(skew_ns);
-    cluster.run_errors.merge(told, latest);
-    let is_news = |run: &&v1::LastRun| {
-        let known = known.get(&(run.database.as_str(), run.name.as_str()));
+    cluster.run_errors.merge(reported, latest);
+    let is_newer = |run: &&v1::LastRun| {
+        let local_time = local_runs.get(&(run.database.as_str(), run.name.as_str()));
         // A run in the future comes from a wrong clock.
-        run.at_ns <= latest && *known.unwrap_or(&NEVER) < run.at_ns
+        run.at_ns <= latest && *local_time.unwrap_or(&NEVER) < run.at_ns
     };
-    let news = told.iter().filter(is_news).map(|run| LastRun {
+    let newer_runs = reported.iter().filter(is_newer).map(|run| LastRun {
         database: run.database.clone(),
         name: run.name.clone(),
         at_ns: run.at_ns,
     });
-    engine.note_last_runs(&news.collect::<Vec<_>>())
+    engine.record_last_runs(&newer_runs.collect::<Vec<_>>())
 }

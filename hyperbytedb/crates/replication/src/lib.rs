@@ -18,8 +18,8 @@ mod server;
 mod service;
 mod snapshot;
 
-pub use change::Changes;
+pub use change::SchemaChanger;
 pub use cluster::Cluster;
-pub use error::FeedError;
-pub use quorum::Level;
-pub use server::{FeedServer, FeedServerError};
+pub use error::ReplicationError;
+pub use quorum::ConsistencyLevel;
+pub use server::{ReplicationServer, ReplicationServerError};

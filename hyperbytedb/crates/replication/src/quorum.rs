@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use proto::config::{MinAcks, Mode};
+use proto::config::{MinAcks, ReplicationMode};
 use proto::v1::PeerProgress;
 
-use super::cluster::{Cluster, Progress};
-use super::error::FeedError;
+use super::cluster::{Cluster, ReplicatorProgress};
+use super::error::ReplicationError;
 
 /// The number of nodes that must store a write before it is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Level {
+pub enum ConsistencyLevel {
     /// As configured in `cluster.replication.mode`.
     #[default]
     Configured,
@@ -20,31 +20,44 @@ pub enum Level {
 }
 
 /// The number of nodes that must store a write, including this one.
-fn needed(level: Level, mode: Mode, min_acks: MinAcks, members: usize) -> usize {
+fn required_acks(
+    level: ConsistencyLevel,
+    mode: ReplicationMode,
+    min_acks: MinAcks,
+    members: usize,
+) -> usize {
     let majority = members / 2 + 1;
     match (level, mode, min_acks) {
-        (Level::One, ..) | (Level::Configured, Mode::Async, _) => 1,
-        (Level::Quorum, ..) | (Level::Configured, Mode::SyncQuorum, MinAcks::Majority) => majority,
-        (Level::All, ..) => members,
-        (Level::Configured, Mode::SyncQuorum, MinAcks::Number(number)) => number as usize,
+        (ConsistencyLevel::One, ..) | (ConsistencyLevel::Configured, ReplicationMode::Async, _) => {
+            1
+        }
+        (ConsistencyLevel::Quorum, ..)
+        | (ConsistencyLevel::Configured, ReplicationMode::SyncQuorum, MinAcks::Majority) => {
+            majority
+        }
+        (ConsistencyLevel::All, ..) => members,
+        (ConsistencyLevel::Configured, ReplicationMode::SyncQuorum, MinAcks::Number(number)) => {
+            number as usize
+        }
     }
 }
 
 /// Returns true if a node has stored the entry at a position. Reaching the position is not enough: the entry may lie in
 /// a gap, or was dropped because its database does not exist there.
-fn has(peer: &PeerProgress, position: u64) -> bool {
+fn has_stored(peer: &PeerProgress, position: u64) -> bool {
     peer.position >= position && peer.gap_end < position && peer.dropped_through < position
 }
 
-fn stored(progress: &Progress, position: u64) -> usize {
+fn stored_count(progress: &ReplicatorProgress, position: u64) -> usize {
     let peers = progress.peers.iter();
-    1 + peers.filter(|peer| has(peer, position)).count()
+    1 + peers.filter(|peer| has_stored(peer, position)).count()
 }
 
 /// The number of nodes that have stored the entry or still may.
-fn possible(progress: &Progress, position: u64, members: usize) -> usize {
-    let lost = |peer: &&PeerProgress| peer.position >= position && !has(peer, position);
-    members.saturating_sub(progress.peers.iter().filter(lost).count())
+fn possible_count(progress: &ReplicatorProgress, position: u64, members: usize) -> usize {
+    let has_missed =
+        |peer: &&PeerProgress| peer.position >= position && !has_stored(peer, position);
+    members.saturating_sub(progress.peers.iter().filter(has_missed).count())
 }
 
 impl Cluster {
@@ -52,35 +65,40 @@ impl Cluster {
     ///
     /// # Errors
     /// When too few nodes have stored it within `cluster.replication.ack_timeout_ms`. The write is kept.
-    pub async fn wait_for_nodes(&self, position: u64, level: Level) -> Result<(), FeedError> {
+    pub async fn wait_for_nodes(
+        &self,
+        position: u64,
+        level: ConsistencyLevel,
+    ) -> Result<(), ReplicationError> {
         let replication = &self.config.replication;
         let (mode, min_acks) = (replication.mode, replication.sync_quorum.min_acks);
-        let limit = Duration::from_millis(replication.ack_timeout_ms);
-        if position == 0 || needed(level, mode, min_acks, self.members()) <= 1 {
+        let timeout = Duration::from_millis(replication.ack_timeout_ms);
+        if position == 0 || required_acks(level, mode, min_acks, self.member_count()) <= 1 {
             return Ok(());
         }
         let mut progress = self.progress.subscribe();
         let decided = progress.wait_for(|progress| {
-            let members = progress.members.max(self.members());
-            let needed = needed(level, mode, min_acks, members);
-            stored(progress, position) >= needed || possible(progress, position, members) < needed
+            let members = progress.members.max(self.member_count());
+            let required = required_acks(level, mode, min_acks, members);
+            stored_count(progress, position) >= required
+                || possible_count(progress, position, members) < required
         });
         // After the timeout, the current progress decides.
-        let _timeout = tokio::time::timeout(limit, decided).await;
+        let _timeout = tokio::time::timeout(timeout, decided).await;
         let progress = self.progress.borrow();
         let members = progress.members.max(1);
-        let stored = stored(&progress, position);
+        let stored = stored_count(&progress, position);
         drop(progress);
         let members = match members {
-            1 => self.members(),
-            told => told,
+            1 => self.member_count(),
+            reported => reported,
         };
-        match stored >= needed(level, mode, min_acks, members) {
+        match stored >= required_acks(level, mode, min_acks, members) {
             true => Ok(()),
-            false => Err(FeedError::TooFewNodes {
+            false => Err(ReplicationError::TooFewNodes {
                 stored,
                 members,
-                waited: limit,
+                waited: timeout,
             }),
         }
     }
@@ -100,28 +118,37 @@ mod tests {
     }
 
     #[test]
-    fn the_quorum_is_of_all_members_and_counts_what_is_stored() {
-        let of = |level, members| needed(level, Mode::Async, MinAcks::Majority, members);
+    fn quorum_counts_only_peers_that_stored_entry() {
+        let required = |level, members| {
+            required_acks(level, ReplicationMode::Async, MinAcks::Majority, members)
+        };
         assert_eq!(
-            [1, 2, 3, 4, 5].map(|n| of(Level::Quorum, n)),
+            [1, 2, 3, 4, 5].map(|n| required(ConsistencyLevel::Quorum, n)),
             [1, 2, 2, 3, 3]
         );
-        assert_eq!(of(Level::All, 3), 3);
-        assert_eq!(of(Level::Configured, 3), 1);
-        let configured = |acks| needed(Level::Configured, Mode::SyncQuorum, acks, 5);
+        assert_eq!(required(ConsistencyLevel::All, 3), 3);
+        assert_eq!(required(ConsistencyLevel::Configured, 3), 1);
+        let configured = |acks| {
+            required_acks(
+                ConsistencyLevel::Configured,
+                ReplicationMode::SyncQuorum,
+                acks,
+                5,
+            )
+        };
         assert_eq!(configured(MinAcks::Majority), 3);
         assert_eq!(configured(MinAcks::Number(2)), 2);
-        let progress = Progress {
+        let progress = ReplicatorProgress {
             peers: vec![
                 peer(10, 0, 0),
                 peer(12, 11, 0),
                 peer(12, 0, 12),
                 peer(3, 0, 0),
             ],
-            ..Progress::default()
+            ..ReplicatorProgress::default()
         };
-        assert_eq!(stored(&progress, 10), 2, "itself and the first");
-        assert_eq!(possible(&progress, 10, 5), 3, "two have lost it");
-        assert_eq!(stored(&progress, 12), 2, "itself and the second");
+        assert_eq!(stored_count(&progress, 10), 2, "itself and the first");
+        assert_eq!(possible_count(&progress, 10, 5), 3, "two have lost it");
+        assert_eq!(stored_count(&progress, 12), 2, "itself and the second");
     }
 }

@@ -8,10 +8,10 @@ use proto::v1::ReadIndexRequest;
 use tokio::sync::SetOnce;
 
 use super::cluster::Cluster;
-use super::error::FeedError;
+use super::error::ReplicationError;
 
 /// The minimum interval between rounds.
-const ROUND_EACH: Duration = Duration::from_millis(50);
+const MIN_ROUND_INTERVAL: Duration = Duration::from_millis(50);
 /// The time limit of a round to a majority.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time limit for this node to apply the committed changes.
@@ -24,18 +24,18 @@ const FIRST_CATCH_UP_RETRY: Duration = Duration::from_millis(100);
 /// Batches concurrent reads into shared rounds.
 #[derive(Default)]
 pub struct ReadIndexRounds {
-    begun: AtomicU64,
-    last: tokio::sync::Mutex<Option<Round>>,
+    rounds_started: AtomicU64,
+    last_round: tokio::sync::Mutex<Option<ReadIndexRound>>,
     /// Set by the first catch-up after the start.
     has_caught_up: SetOnce<()>,
     /// Until when requests wait for that, counted from the first one that had to.
     wait_deadline: OnceLock<Instant>,
 }
 
-struct Round {
+struct ReadIndexRound {
     number: u64,
-    ended: Instant,
-    index: Result<u64, FeedError>,
+    ended_at: Instant,
+    index: Result<u64, ReplicationError>,
 }
 
 impl Cluster {
@@ -44,7 +44,7 @@ impl Cluster {
     ///
     /// # Errors
     /// When no majority responds, or this node falls behind.
-    pub async fn catch_up(&self) -> Result<(), FeedError> {
+    pub async fn catch_up(&self) -> Result<(), ReplicationError> {
         // Boxed, because otherwise the future of every write would have to reserve space for it.
         let index = Box::pin(self.read_index()).await?;
         let mut applied = self.engine.watch_applied();
@@ -54,7 +54,7 @@ impl Cluster {
                 let _is_first = self.read_index.has_caught_up.set(());
                 Ok(())
             }
-            _ => Err(FeedError::Unavailable(format!(
+            _ => Err(ReplicationError::Unavailable(format!(
                 "this node has not applied the schema up to {index} yet; try again"
             ))),
         }
@@ -85,26 +85,26 @@ impl Cluster {
     }
 
     /// The commit index as of a round that starts after the call.
-    async fn read_index(&self) -> Result<u64, FeedError> {
+    async fn read_index(&self) -> Result<u64, ReplicationError> {
         let rounds = &self.read_index;
-        let before = rounds.begun.load(Ordering::Acquire);
-        let mut last = rounds.last.lock().await;
+        let started_before = rounds.rounds_started.load(Ordering::Acquire);
+        let mut last = rounds.last_round.lock().await;
         if let Some(round) = last.as_ref() {
-            if round.number > before {
+            if round.number > started_before {
                 return round.index.clone();
             }
-            tokio::time::sleep_until((round.ended + ROUND_EACH).into()).await;
+            tokio::time::sleep_until((round.ended_at + MIN_ROUND_INTERVAL).into()).await;
         }
-        let number = rounds.begun.fetch_add(1, Ordering::AcqRel) + 1;
+        let number = rounds.rounds_started.fetch_add(1, Ordering::AcqRel) + 1;
         let mut request = tonic::Request::new(ReadIndexRequest {});
         request.set_timeout(ROUND_TIMEOUT);
-        let answer = self.replicator.clone().read_index(request).await;
-        let index = answer
-            .map(|answer| answer.into_inner().index)
-            .map_err(|status| self.error_of(status));
-        *last = Some(Round {
+        let response = self.replicator.clone().read_index(request).await;
+        let index = response
+            .map(|response| response.into_inner().index)
+            .map_err(|status| self.convert_error(status));
+        *last = Some(ReadIndexRound {
             number,
-            ended: Instant::now(),
+            ended_at: Instant::now(),
             index: index.clone(),
         });
         index

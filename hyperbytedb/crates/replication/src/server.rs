@@ -9,7 +9,7 @@ use hyper::server::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::service::TowerToHyperService;
 use proto::config::DATABASE_SOCKET;
-use proto::limits::MESSAGE_BYTES_MAX;
+use proto::limits::MAX_MESSAGE_BYTES;
 use proto::v1::database_server::DatabaseServer;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio_util::either::Either;
@@ -25,35 +25,35 @@ const CONNECTION_WINDOW: u32 = 2 << 20;
 
 /// The reason why the server cannot start.
 #[derive(Debug, thiserror::Error)]
-pub enum FeedServerError {
+pub enum ReplicationServerError {
     #[error("cannot listen on {address} for the replicator (cluster.socket_dir): {message}")]
     Listen { address: String, message: String },
 }
 
 /// A bound listener for the replicator.
-pub struct FeedServer {
-    listener: Listener,
+pub struct ReplicationServer {
+    listener: ReplicatorListener,
     cluster: Arc<Cluster>,
 }
 
-enum Listener {
+enum ReplicatorListener {
     Unix(UnixListener, PathBuf),
     Tcp(TcpListener),
 }
 
-impl FeedServer {
+impl ReplicationServer {
     /// Binds the unix socket, or a TCP address if the processes share no directory.
     ///
     /// # Errors
     /// When another process listens there, or the system refuses.
-    pub async fn bind(cluster: Arc<Cluster>) -> Result<Self, FeedServerError> {
+    pub async fn bind(cluster: Arc<Cluster>) -> Result<Self, ReplicationServerError> {
         let address = cluster.config.database_grpc_addr.clone();
         let listener = if address.is_empty() {
-            let path = PathBuf::from(cluster.config.socket(DATABASE_SOCKET));
-            Listener::Unix(bind_unix(&path)?, path)
+            let path = PathBuf::from(cluster.config.socket_path(DATABASE_SOCKET));
+            ReplicatorListener::Unix(bind_unix(&path)?, path)
         } else {
-            let bound = TcpListener::bind(&address).await;
-            Listener::Tcp(bound.map_err(|error| FeedServerError::Listen {
+            let result = TcpListener::bind(&address).await;
+            ReplicatorListener::Tcp(result.map_err(|error| ReplicationServerError::Listen {
                 address,
                 message: error.to_string(),
             })?)
@@ -65,23 +65,23 @@ impl FeedServer {
     pub async fn run(self) {
         let secret = match &self.listener {
             // The mode of the socket decides who may open it.
-            Listener::Unix(..) => String::new(),
-            Listener::Tcp(_) => self.cluster.config.secret.clone(),
+            ReplicatorListener::Unix(..) => String::new(),
+            ReplicatorListener::Tcp(_) => self.cluster.config.secret.clone(),
         };
         loop {
             let cluster = self.cluster.clone();
             let accepted = match &self.listener {
-                Listener::Unix(listener, _) => {
+                ReplicatorListener::Unix(listener, _) => {
                     let accepted = listener.accept().await;
                     accepted.map(|(stream, _)| Either::Left(stream))
                 }
-                Listener::Tcp(listener) => {
+                ReplicatorListener::Tcp(listener) => {
                     let accepted = listener.accept().await;
                     accepted.map(|(stream, _)| Either::Right(stream))
                 }
             };
             match accepted {
-                Ok(stream) => spawn(stream, cluster, &secret),
+                Ok(stream) => spawn_connection(stream, cluster, &secret),
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept the replicator's connection");
                     tokio::time::sleep(std::time::Duration::from_millis(100)).await;
@@ -91,9 +91,9 @@ impl FeedServer {
     }
 }
 
-impl Drop for FeedServer {
+impl Drop for ReplicationServer {
     fn drop(&mut self) {
-        if let Listener::Unix(_, path) = &self.listener
+        if let ReplicatorListener::Unix(_, path) = &self.listener
             && let Err(error) = std::fs::remove_file(path)
         {
             tracing::debug!(%error, path = %path.display(), "cannot remove the socket file");
@@ -102,36 +102,38 @@ impl Drop for FeedServer {
 }
 
 /// Binds a socket that only this user may open. A stale socket file of a killed process is replaced.
-fn bind_unix(path: &Path) -> Result<UnixListener, FeedServerError> {
-    let failed = |message: String| FeedServerError::Listen {
+fn bind_unix(path: &Path) -> Result<UnixListener, ReplicationServerError> {
+    let listen_error = |message: String| ReplicationServerError::Listen {
         address: path.display().to_string(),
         message,
     };
-    let failed_io = |error: std::io::Error| failed(error.to_string());
+    let io_error = |error: std::io::Error| listen_error(error.to_string());
     if let Some(directory) = path.parent() {
-        std::fs::create_dir_all(directory).map_err(failed_io)?;
+        std::fs::create_dir_all(directory).map_err(io_error)?;
     }
     if path.exists() {
         if StdUnixStream::connect(path).is_ok() {
-            return Err(failed("another process is listening on it".to_string()));
+            return Err(listen_error(
+                "another process is listening on it".to_string(),
+            ));
         }
-        std::fs::remove_file(path).map_err(failed_io)?;
+        std::fs::remove_file(path).map_err(io_error)?;
     }
-    let listener = UnixListener::bind(path).map_err(failed_io)?;
-    let only_this_user = std::fs::Permissions::from_mode(0o600);
-    std::fs::set_permissions(path, only_this_user).map_err(failed_io)?;
+    let listener = UnixListener::bind(path).map_err(io_error)?;
+    let owner_only = std::fs::Permissions::from_mode(0o600);
+    std::fs::set_permissions(path, owner_only).map_err(io_error)?;
     Ok(listener)
 }
 
-fn spawn(stream: Either<UnixStream, TcpStream>, cluster: Arc<Cluster>, secret: &str) {
+fn spawn_connection(stream: Either<UnixStream, TcpStream>, cluster: Arc<Cluster>, secret: &str) {
     let service = DatabaseServer::new(DatabaseService::new(cluster))
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let wanted = secret.to_string();
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
+    let expected = secret.to_string();
     let check = move |request: Request<()>| -> Result<Request<()>, Status> {
-        let given = request.metadata().get(proto::frame::header::CLUSTER_SECRET);
-        let given = given.map_or(&[][..], |given| given.as_encoded_bytes());
-        match http_server::layers::same_secret(given, wanted.as_bytes()) {
+        let provided = request.metadata().get(proto::frame::header::CLUSTER_SECRET);
+        let provided = provided.map_or(&[][..], |provided| provided.as_encoded_bytes());
+        match http_server::layers::secrets_match(provided, expected.as_bytes()) {
             true => Ok(request),
             false => Err(Status::unauthenticated(
                 "cluster.secret does not match; the database and its replicator must use the same configuration file",

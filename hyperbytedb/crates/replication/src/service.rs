@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use proto::limits::Check;
+use proto::limits::CheckLimits;
 use proto::v1::database_server::Database;
 use proto::v1::{
     ApplyRequest, ApplyResponse, CloseGapsRequest, CloseGapsResponse, DigestsRequest,
@@ -18,7 +18,9 @@ use tokio_stream::Stream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::cluster::Cluster;
-use super::convert::{blocking, cluster_id, membership, of_text, raft_position, storage_error};
+use super::convert::{
+    cluster_id, decode_from_catalog, membership, raft_position, run_blocking, storage_status,
+};
 use super::{anti_entropy, apply, follow, last_runs, progress, snapshot};
 
 /// The format of WAL entries that this version reads and writes.
@@ -41,20 +43,20 @@ impl DatabaseService {
         let engine = &self.cluster.engine;
         let applied = engine.applied();
         // All later versions will be above the one requested here, so the clock must be known to be right.
-        let knows_time = self.cluster.progress.borrow().knows_time;
+        let has_cluster_time = self.cluster.progress.borrow().has_cluster_time;
         // Read before the position, so that writes in the meantime are above both.
-        let written = knows_time.then(|| engine.written());
-        let feed = engine.feed_position();
-        let (visible, version) = written.unwrap_or((feed.positions.visible, Version::ZERO));
+        let written = has_cluster_time.then(|| engine.write_position());
+        let wal_state = engine.replication_position();
+        let (visible, version) = written.unwrap_or((wal_state.positions.visible, Version::ZERO));
         let identity = engine.identity();
         let watermarks = engine.watermarks();
         let (membership, membership_at) = membership(&applied)?;
         let has_schema =
             engine.with_schema(|schema| !schema.databases.is_empty() || !schema.users.is_empty());
-        let gaps = watermarks.iter().flat_map(|held| {
-            held.watermark.gaps.iter().map(|gap| Gap {
-                origin_node: held.node as u32,
-                log_id: held.log,
+        let gaps = watermarks.iter().flat_map(|origin| {
+            origin.watermark.gaps.iter().map(|gap| Gap {
+                origin_node: origin.node as u32,
+                log_id: origin.wal_id,
                 after: gap.after,
                 through: gap.through,
             })
@@ -62,13 +64,13 @@ impl DatabaseService {
         Ok(StateResponse {
             node_id: self.cluster.config.node_id,
             db_id: identity.db_id,
-            log_id: identity.log_id,
+            log_id: identity.wal_id,
             cluster_id: cluster_id(&applied),
             positions: Some(Positions {
-                truncated: feed.positions.truncated,
-                acknowledged: feed.acknowledged,
-                flushed: feed.positions.flushed,
-                durable: feed.positions.durable,
+                truncated: wal_state.positions.truncated,
+                acknowledged: wal_state.acknowledged,
+                flushed: wal_state.positions.flushed,
+                durable: wal_state.positions.durable,
                 visible,
             }),
             applied: raft_position(&applied),
@@ -77,17 +79,19 @@ impl DatabaseService {
             gaps: gaps.collect(),
             watermarks: watermarks
                 .iter()
-                .map(|held| Watermark {
-                    origin_node: held.node as u32,
-                    log_id: held.log,
-                    position: held.watermark.through,
+                .map(|origin| Watermark {
+                    origin_node: origin.node as u32,
+                    log_id: origin.wal_id,
+                    position: origin.watermark.through,
                 })
                 .collect(),
             entry_format: ENTRY_FORMAT,
-            member_list: Some(of_text::<MemberList>(applied.members.as_deref())?),
+            member_list: Some(decode_from_catalog::<MemberList>(
+                applied.members.as_deref(),
+            )?),
             has_own_schema: applied.index == 0 && has_schema,
             schema_index: applied.schema_index,
-            last_runs: last_runs::told(&self.cluster),
+            last_runs: last_runs::collect(&self.cluster),
             syncing: engine.is_syncing(),
             version: version.0,
             purged_below: applied.purged_below.0,
@@ -95,13 +99,13 @@ impl DatabaseService {
     }
 }
 
-type Items<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
 impl Database for DatabaseService {
-    type FollowStream = Items<FollowItem>;
-    type SnapshotStream = Items<SnapshotChunk>;
-    type RowsStream = Items<RowsChunk>;
+    type FollowStream = ResponseStream<FollowItem>;
+    type SnapshotStream = ResponseStream<SnapshotChunk>;
+    type RowsStream = ResponseStream<RowsChunk>;
 
     async fn state(
         &self,
@@ -122,7 +126,7 @@ impl Database for DatabaseService {
         &self,
         request: Request<Streaming<ProgressUpdate>>,
     ) -> Result<Response<ProgressResponse>, Status> {
-        progress::take(&self.cluster, request.into_inner()).await?;
+        progress::receive_updates(&self.cluster, request.into_inner()).await?;
         Ok(Response::new(ProgressResponse {}))
     }
 
@@ -133,7 +137,7 @@ impl Database for DatabaseService {
         let request = request.into_inner();
         request.check().map_err(Status::from)?;
         let cluster = self.cluster.clone();
-        let results = blocking(move || apply::apply(&cluster, request)).await?;
+        let results = run_blocking(move || apply::apply(&cluster, request)).await?;
         Ok(Response::new(ApplyResponse { results }))
     }
 
@@ -142,7 +146,7 @@ impl Database for DatabaseService {
         _request: Request<SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
         let engine = self.cluster.engine.clone();
-        let chunks = blocking(move || snapshot::chunks(&engine)).await?;
+        let chunks = run_blocking(move || snapshot::to_chunks(&engine)).await?;
         Ok(Response::new(Box::pin(tokio_stream::iter(
             chunks.into_iter().map(Ok),
         ))))
@@ -152,12 +156,12 @@ impl Database for DatabaseService {
         &self,
         request: Request<Streaming<SnapshotChunk>>,
     ) -> Result<Response<InstallSnapshotResponse>, Status> {
-        let snapshot = snapshot::collect(request.into_inner()).await?;
+        let snapshot = snapshot::from_chunks(request.into_inner()).await?;
         let engine = self.cluster.engine.clone();
-        let applied = blocking(move || {
+        let applied = run_blocking(move || {
             engine
                 .install_schema(&snapshot)
-                .map_err(|error| storage_error(&error))?;
+                .map_err(|error| storage_status(&error))?;
             Ok(raft_position(&engine.applied()))
         })
         .await?;
@@ -169,7 +173,7 @@ impl Database for DatabaseService {
         request: Request<TablesRequest>,
     ) -> Result<Response<TablesResponse>, Status> {
         let (engine, request) = (self.cluster.engine.clone(), request.into_inner());
-        let tables = blocking(move || anti_entropy::tables(&engine, request)).await?;
+        let tables = run_blocking(move || anti_entropy::list_tables(&engine, request)).await?;
         Ok(Response::new(tables))
     }
 
@@ -179,7 +183,7 @@ impl Database for DatabaseService {
     ) -> Result<Response<DigestsResponse>, Status> {
         let (engine, request) = (self.cluster.engine.clone(), request.into_inner());
         request.check().map_err(Status::from)?;
-        let digests = blocking(move || anti_entropy::digests(&engine, request)).await?;
+        let digests = run_blocking(move || anti_entropy::digests(&engine, request)).await?;
         Ok(Response::new(digests))
     }
 
@@ -188,7 +192,7 @@ impl Database for DatabaseService {
         request: Request<SeriesDigestsRequest>,
     ) -> Result<Response<SeriesDigestsResponse>, Status> {
         let (engine, request) = (self.cluster.engine.clone(), request.into_inner());
-        let digests = blocking(move || anti_entropy::series_digests(&engine, request)).await?;
+        let digests = run_blocking(move || anti_entropy::series_digests(&engine, request)).await?;
         Ok(Response::new(digests))
     }
 
@@ -198,7 +202,7 @@ impl Database for DatabaseService {
     ) -> Result<Response<Self::RowsStream>, Status> {
         let request = request.into_inner();
         request.check().map_err(Status::from)?;
-        let rows = anti_entropy::rows(self.cluster.engine.clone(), request)?;
+        let rows = anti_entropy::stream_rows(self.cluster.engine.clone(), request)?;
         Ok(Response::new(Box::pin(rows)))
     }
 
@@ -224,12 +228,12 @@ impl Database for DatabaseService {
         request: Request<SetSyncingRequest>,
     ) -> Result<Response<SetSyncingResponse>, Status> {
         let (engine, is_syncing) = (self.cluster.engine.clone(), request.into_inner().syncing);
-        let set = move || {
+        let task = move || {
             engine
                 .set_syncing(is_syncing)
-                .map_err(|error| storage_error(&error))
+                .map_err(|error| storage_status(&error))
         };
-        blocking(set).await?;
+        run_blocking(task).await?;
         Ok(Response::new(SetSyncingResponse {}))
     }
 
@@ -238,7 +242,12 @@ impl Database for DatabaseService {
         _request: Request<RenewRequest>,
     ) -> Result<Response<RenewResponse>, Status> {
         let engine = self.cluster.engine.clone();
-        blocking(move || engine.renew().map_err(|error| storage_error(&error))).await?;
+        run_blocking(move || {
+            engine
+                .reset_identity()
+                .map_err(|error| storage_status(&error))
+        })
+        .await?;
         // The progress of other nodes refers to the previous WAL.
         self.cluster
             .progress

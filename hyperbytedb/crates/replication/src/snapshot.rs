@@ -1,7 +1,7 @@
 //! Splits the whole schema into chunks and assembles it again.
 
 use bytes::Bytes;
-use proto::limits::CHUNK_BYTES_MAX;
+use proto::limits::MAX_CHUNK_BYTES;
 use proto::v1::{SnapshotChunk, SnapshotHeader};
 use storage::{Engine, SchemaSnapshot};
 use tonic::{Status, Streaming};
@@ -9,13 +9,13 @@ use tonic::{Status, Streaming};
 use super::convert::{membership, raft_position};
 
 /// The largest schema that is accepted, in bytes.
-const SNAPSHOT_BYTES_MAX: u64 = 1 << 30;
+const MAX_SNAPSHOT_BYTES: u64 = 1 << 30;
 
 /// The current schema in chunks.
 ///
 /// # Errors
 /// When the membership record is corrupt.
-pub fn chunks(engine: &Engine) -> Result<Vec<SnapshotChunk>, Status> {
+pub fn to_chunks(engine: &Engine) -> Result<Vec<SnapshotChunk>, Status> {
     let snapshot = engine.schema_snapshot();
     let (membership, membership_at) = membership(&snapshot.applied)?;
     let data = serde_json::to_vec(&snapshot)
@@ -30,7 +30,7 @@ pub fn chunks(engine: &Engine) -> Result<Vec<SnapshotChunk>, Status> {
         header: Some(header),
         data: Bytes::new(),
     };
-    let rest = data.chunks(CHUNK_BYTES_MAX).map(|data| SnapshotChunk {
+    let rest = data.chunks(MAX_CHUNK_BYTES).map(|data| SnapshotChunk {
         header: None,
         data: Bytes::copy_from_slice(data),
     });
@@ -41,22 +41,24 @@ pub fn chunks(engine: &Engine) -> Result<Vec<SnapshotChunk>, Status> {
 ///
 /// # Errors
 /// When chunks are missing or too large in total, or do not form a schema.
-pub async fn collect(mut chunks: Streaming<SnapshotChunk>) -> Result<SchemaSnapshot, Status> {
-    let mut wanted = None;
+pub async fn from_chunks(mut chunks: Streaming<SnapshotChunk>) -> Result<SchemaSnapshot, Status> {
+    let mut expected_bytes = None;
     let mut data = Vec::new();
     while let Some(chunk) = chunks.message().await? {
         if let Some(header) = chunk.header {
-            wanted = Some(header.bytes);
+            expected_bytes = Some(header.bytes);
         }
         let bytes = (data.len() + chunk.data.len()) as u64;
-        if wanted.is_none_or(|wanted| bytes > wanted) || bytes > SNAPSHOT_BYTES_MAX {
+        if expected_bytes.is_none_or(|expected_bytes| bytes > expected_bytes)
+            || bytes > MAX_SNAPSHOT_BYTES
+        {
             return Err(Status::invalid_argument(
                 "the snapshot is longer than its header says",
             ));
         }
         data.extend_from_slice(&chunk.data);
     }
-    if wanted != Some(data.len() as u64) {
+    if expected_bytes != Some(data.len() as u64) {
         return Err(Status::invalid_argument("the snapshot is not complete"));
     }
     serde_json::from_slice(&data)

@@ -7,28 +7,28 @@ use std::path::{Path, PathBuf};
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 
 /// The code that a service returns to a machine with a wrong clock.
-const CLOCK: &str = "RequestTimeTooSkewed";
+const CLOCK_SKEW_CODE: &str = "RequestTimeTooSkewed";
 
 /// The reason why an object cannot be written or read.
 #[derive(Debug, thiserror::Error)]
 pub enum BucketError {
-    #[error("cannot {action} {place}: {code}{message}{advice}")]
-    Refused {
+    #[error("cannot {action} {location}: {code}{message}{advice}")]
+    Rejected {
         action: &'static str,
-        place: String,
+        location: String,
         /// The service's own code, such as `NoSuchBucket`.
         code: String,
         message: String,
         advice: &'static str,
     },
-    #[error("cannot {action} {place}: the service cannot be reached: {message}")]
+    #[error("cannot {action} {location}: the service cannot be reached: {message}")]
     Unreachable {
         action: &'static str,
-        place: String,
+        location: String,
         message: String,
     },
-    #[error("download of {place} was interrupted: {message}")]
-    BrokenOff { place: String, message: String },
+    #[error("download of {location} was interrupted: {message}")]
+    Interrupted { location: String, message: String },
     #[error("{}: {message}", .path.display())]
     File { path: PathBuf, message: String },
     #[error("the certificates of storage.s3 cannot be used: {0}")]
@@ -38,10 +38,10 @@ pub enum BucketError {
 impl BucketError {
     /// Returns true if a retry is useless until somebody changes something.
     #[must_use]
-    pub fn is_final(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         // The clock may be corrected a moment after the start.
-        matches!(self, Self::Refused { code, advice, .. }
-            if !advice.is_empty() && code != CLOCK)
+        matches!(self, Self::Rejected { code, advice, .. }
+            if !advice.is_empty() && code != CLOCK_SKEW_CODE)
     }
 }
 
@@ -56,20 +56,24 @@ fn advice(code: &str) -> &'static str {
              requires encryption, set storage.s3.sse"
         }
         "PermanentRedirect" | "AuthorizationHeaderMalformed" => ": see storage.s3.region",
-        CLOCK => ": the clock of this machine is wrong",
+        CLOCK_SKEW_CODE => ": the clock of this machine is wrong",
         _ => "",
     }
 }
 
-pub fn failed<E, R>(action: &'static str, place: String, error: SdkError<E, R>) -> BucketError
+pub fn request_error<E, R>(
+    action: &'static str,
+    location: String,
+    error: SdkError<E, R>,
+) -> BucketError
 where
     E: ProvideErrorMetadata + Error + 'static,
     R: fmt::Debug + 'static,
 {
     match error.code() {
-        Some(code) => BucketError::Refused {
+        Some(code) => BucketError::Rejected {
             action,
-            place,
+            location,
             code: code.to_string(),
             message: error
                 .message()
@@ -79,14 +83,14 @@ where
         },
         None => BucketError::Unreachable {
             action,
-            place,
-            message: chain(&error),
+            location,
+            message: format_with_causes(&error),
         },
     }
 }
 
 /// The text of an error with its causes, which the library's own text leaves out.
-fn chain(error: &dyn Error) -> String {
+fn format_with_causes(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {

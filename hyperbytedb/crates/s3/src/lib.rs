@@ -27,15 +27,15 @@ use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
 use bytes::Bytes;
 
 pub use error::BucketError;
-use error::{failed, file_error};
+use error::{file_error, request_error};
 
 type Result<T> = std::result::Result<T, BucketError>;
 /// A pending call. It is boxed, so that the client library is compiled in this crate and not again in each crate that
 /// awaits it.
-pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + Send + 'a>>;
+pub type BucketFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + Send + 'a>>;
 
-const TRIES: u32 = 4;
-const CONNECT: Duration = Duration::from_secs(3);
+const MAX_ATTEMPTS: u32 = 4;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The location of a bucket, and the credentials.
 #[derive(Debug, Clone, Default)]
@@ -47,10 +47,10 @@ pub struct BucketSettings {
     pub region: String,
     /// The URL of a service other than AWS.
     pub endpoint: String,
-    pub addressing: Addressing,
+    pub addressing: AddressingStyle,
     /// Whether to send optional checksums: buckets with locked objects require them, and many services other than AWS
     /// refuse them.
-    pub has_checksums: bool,
+    pub send_checksums: bool,
     /// The encryption of stored objects: `AES256` or `aws:kms`. If empty, the bucket's default.
     pub encryption: String,
     /// The key for `aws:kms`. If empty, the account's own.
@@ -66,17 +66,17 @@ pub struct BucketSettings {
 
 /// The position of the bucket's name in a URL.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Addressing {
+pub enum AddressingStyle {
     /// In the host name for AWS, in the path for others.
     #[default]
-    Usual,
-    Host,
+    Auto,
+    VirtualHost,
     Path,
 }
 
 /// An object below the prefix.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Object {
+pub struct ObjectInfo {
     pub key: String,
     pub bytes: u64,
 }
@@ -88,7 +88,7 @@ pub struct Bucket {
     bucket: String,
     prefix: String,
     /// The maximum time without data during a response.
-    silence: Duration,
+    idle_timeout: Duration,
     encryption: Option<ServerSideEncryption>,
     kms_key_id: Option<String>,
 }
@@ -98,36 +98,36 @@ impl Bucket {
     ///
     /// # Errors
     /// When the TLS settings are invalid.
-    pub fn open(settings: &BucketSettings) -> Pending<'_, Self> {
+    pub fn open(settings: &BucketSettings) -> BucketFuture<'_, Self> {
         Box::pin(async move {
             let http = http_client(settings.ca_path.as_deref())?;
             let region = region(settings).await;
             let timeouts = TimeoutConfig::builder()
-                .connect_timeout(CONNECT)
+                .connect_timeout(CONNECT_TIMEOUT)
                 .operation_attempt_timeout(settings.timeout)
                 .build();
             let mut config = match settings.access_key_id.as_str() {
                 "" => {
-                    let found = aws_config::defaults(BehaviorVersion::latest())
+                    let loader = aws_config::defaults(BehaviorVersion::latest())
                         .http_client(http.clone())
                         .region(region.clone());
-                    aws_sdk_s3::config::Builder::from(&found.load().await)
+                    aws_sdk_s3::config::Builder::from(&loader.load().await)
                 }
                 id => {
                     let secret = settings.secret_access_key.as_str();
-                    let given = Credentials::new(id, secret, None, None, "configuration");
+                    let credentials = Credentials::new(id, secret, None, None, "configuration");
                     aws_sdk_s3::Config::builder()
                         .behavior_version(BehaviorVersion::latest())
-                        .credentials_provider(given)
+                        .credentials_provider(credentials)
                 }
             };
             config = config
                 .region(region)
                 .http_client(http)
-                .retry_config(RetryConfig::standard().with_max_attempts(TRIES))
+                .retry_config(RetryConfig::standard().with_max_attempts(MAX_ATTEMPTS))
                 .timeout_config(timeouts)
                 .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
-                .request_checksum_calculation(match settings.has_checksums {
+                .request_checksum_calculation(match settings.send_checksums {
                     true => RequestChecksumCalculation::WhenSupported,
                     false => RequestChecksumCalculation::WhenRequired,
                 })
@@ -136,54 +136,54 @@ impl Bucket {
                 config = config.endpoint_url(&settings.endpoint);
             }
             config = config.force_path_style(match settings.addressing {
-                Addressing::Usual => !settings.endpoint.is_empty(),
-                Addressing::Host => false,
-                Addressing::Path => true,
+                AddressingStyle::Auto => !settings.endpoint.is_empty(),
+                AddressingStyle::VirtualHost => false,
+                AddressingStyle::Path => true,
             });
-            let given = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+            let non_empty = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
             Ok(Self {
                 client: Client::from_conf(config.build()),
                 bucket: settings.bucket.clone(),
                 prefix: settings.prefix.clone(),
-                silence: settings.timeout,
-                encryption: given(&settings.encryption).map(|name| name.as_str().into()),
-                kms_key_id: given(&settings.kms_key_id),
+                idle_timeout: settings.timeout,
+                encryption: non_empty(&settings.encryption).map(|name| name.as_str().into()),
+                kms_key_id: non_empty(&settings.kms_key_id),
             })
         })
     }
 
-    fn key(&self, key: &str) -> String {
-        format!("{}{key}", self.prefix)
+    fn full_key(&self, full_key: &str) -> String {
+        format!("{}{full_key}", self.prefix)
     }
 
     /// The name of a key in messages.
     #[must_use]
-    pub fn place(&self, key: &str) -> String {
-        format!("s3://{}/{}", self.bucket, self.key(key))
+    pub fn location(&self, key: &str) -> String {
+        format!("s3://{}/{}", self.bucket, self.full_key(key))
     }
 
     /// Reads an object; `None` if it does not exist.
     ///
     /// # Errors
     /// When the service refuses the request, cannot be reached, or the response is interrupted.
-    pub fn get<'a>(&'a self, key: &'a str) -> Pending<'a, Option<Vec<u8>>> {
-        Box::pin(until_whole(move || self.get_once(key)))
+    pub fn get<'a>(&'a self, key: &'a str) -> BucketFuture<'a, Option<Vec<u8>>> {
+        Box::pin(retry_if_interrupted(move || self.get_once(key)))
     }
 
     async fn get_once(&self, key: &str) -> Result<Option<Vec<u8>>> {
         let request = self.client.get_object().bucket(&self.bucket);
-        let mut body = match request.key(self.key(key)).send().await {
-            Ok(found) => found.body,
+        let mut body = match request.key(self.full_key(key)).send().await {
+            Ok(response) => response.body,
             Err(error) => {
-                let missing = error.as_service_error();
-                return match missing.is_some_and(|error| error.is_no_such_key()) {
+                let service_error = error.as_service_error();
+                return match service_error.is_some_and(|error| error.is_no_such_key()) {
                     true => Ok(None),
-                    false => Err(failed("read", self.place(key), error)),
+                    false => Err(request_error("read", self.location(key), error)),
                 };
             }
         };
         let mut object = Vec::new();
-        while let Some(bytes) = self.next_of(key, &mut body).await? {
+        while let Some(bytes) = self.next_chunk(key, &mut body).await? {
             object.extend_from_slice(&bytes);
         }
         Ok(Some(object))
@@ -194,8 +194,13 @@ impl Bucket {
     /// # Errors
     /// When the object is too short, the service refuses the request, cannot be reached, or the response is
     /// interrupted.
-    pub fn get_range<'a>(&'a self, key: &'a str, offset: u64, length: u64) -> Pending<'a, Vec<u8>> {
-        Box::pin(until_whole(move || {
+    pub fn get_range<'a>(
+        &'a self,
+        key: &'a str,
+        offset: u64,
+        length: u64,
+    ) -> BucketFuture<'a, Vec<u8>> {
+        Box::pin(retry_if_interrupted(move || {
             self.get_range_once(key, offset, length)
         }))
     }
@@ -203,36 +208,36 @@ impl Bucket {
     async fn get_range_once(&self, key: &str, offset: u64, length: u64) -> Result<Vec<u8>> {
         let request = self.client.get_object().bucket(&self.bucket);
         let range = format!("bytes={offset}-{}", offset + length - 1);
-        let found = request.key(self.key(key)).range(range).send().await;
-        let mut body = found
-            .map_err(|error| failed("read", self.place(key), error))?
+        let response = request.key(self.full_key(key)).range(range).send().await;
+        let mut body = response
+            .map_err(|error| request_error("read", self.location(key), error))?
             .body;
         let mut part = Vec::new();
-        while let Some(bytes) = self.next_of(key, &mut body).await? {
+        while let Some(bytes) = self.next_chunk(key, &mut body).await? {
             part.extend_from_slice(&bytes);
         }
         match part.len() as u64 == length {
             true => Ok(part),
-            false => Err(BucketError::BrokenOff {
-                place: self.place(key),
+            false => Err(BucketError::Interrupted {
+                location: self.location(key),
                 message: format!("received {} of {length} bytes", part.len()),
             }),
         }
     }
 
     /// The next bytes of an object; `None` at its end.
-    async fn next_of(&self, key: &str, body: &mut ByteStream) -> Result<Option<Bytes>> {
-        let broken_off = |message: String| BucketError::BrokenOff {
-            place: self.place(key),
+    async fn next_chunk(&self, key: &str, body: &mut ByteStream) -> Result<Option<Bytes>> {
+        let interrupted = |message: String| BucketError::Interrupted {
+            location: self.location(key),
             message,
         };
-        match tokio::time::timeout(self.silence, body.next()).await {
+        match tokio::time::timeout(self.idle_timeout, body.next()).await {
             Ok(next) => next
                 .transpose()
-                .map_err(|error| broken_off(error.to_string())),
-            Err(_) => Err(broken_off(format!(
+                .map_err(|error| interrupted(error.to_string())),
+            Err(_) => Err(interrupted(format!(
                 "no data received for {:?}",
-                self.silence
+                self.idle_timeout
             ))),
         }
     }
@@ -241,25 +246,26 @@ impl Bucket {
     ///
     /// # Errors
     /// When the service refuses the request or cannot be reached.
-    pub fn list<'a>(&'a self, beginning: &'a str) -> Pending<'a, Vec<Object>> {
+    pub fn list<'a>(&'a self, prefix: &'a str) -> BucketFuture<'a, Vec<ObjectInfo>> {
         Box::pin(async move {
-            let (mut objects, mut next) = (Vec::new(), None);
+            let (mut objects, mut next_token) = (Vec::new(), None);
             loop {
                 let request = self.client.list_objects_v2().bucket(&self.bucket);
-                let request = request.prefix(self.key(beginning));
-                let page = request.set_continuation_token(next).send().await;
-                let page = page.map_err(|error| failed("list", self.place(beginning), error))?;
+                let request = request.prefix(self.full_key(prefix));
+                let page = request.set_continuation_token(next_token).send().await;
+                let page =
+                    page.map_err(|error| request_error("list", self.location(prefix), error))?;
                 for object in page.contents() {
                     let key = object.key().and_then(|key| key.strip_prefix(&self.prefix));
-                    objects.extend(key.map(|key| Object {
+                    objects.extend(key.map(|key| ObjectInfo {
                         key: key.to_string(),
                         bytes: u64::try_from(object.size().unwrap_or(0)).unwrap_or(0),
                     }));
                 }
                 // Some services return an empty token at the end.
                 let token = page.next_continuation_token();
-                next = token.filter(|token| !token.is_empty()).map(str::to_string);
-                if next.is_none() {
+                next_token = token.filter(|token| !token.is_empty()).map(str::to_string);
+                if next_token.is_none() {
                     return Ok(objects);
                 }
             }
@@ -270,13 +276,14 @@ impl Bucket {
     ///
     /// # Errors
     /// When the service refuses the request or cannot be reached.
-    pub fn keeps_versions(&self) -> Pending<'_, bool> {
+    pub fn is_versioning_enabled(&self) -> BucketFuture<'_, bool> {
         Box::pin(async move {
             let request = self.client.get_bucket_versioning().bucket(&self.bucket);
-            let found = request.send().await;
-            let found = found
-                .map_err(|error| failed("read the versioning status of", self.place(""), error))?;
-            Ok(found.status() == Some(&BucketVersioningStatus::Enabled))
+            let response = request.send().await;
+            let response = response.map_err(|error| {
+                request_error("read the versioning status of", self.location(""), error)
+            })?;
+            Ok(response.status() == Some(&BucketVersioningStatus::Enabled))
         })
     }
 
@@ -284,14 +291,14 @@ impl Bucket {
     ///
     /// # Errors
     /// When the service refuses the request or cannot be reached.
-    pub fn delete<'a>(&'a self, key: &'a str) -> Pending<'a, ()> {
+    pub fn delete<'a>(&'a self, key: &'a str) -> BucketFuture<'a, ()> {
         Box::pin(async move {
             let request = self.client.delete_object().bucket(&self.bucket);
-            match request.key(self.key(key)).send().await {
+            match request.key(self.full_key(key)).send().await {
                 Ok(_) => Ok(()),
                 // Google Cloud Storage returns this for a missing object.
                 Err(error) if error.code() == Some("NoSuchKey") => Ok(()),
-                Err(error) => Err(failed("remove", self.place(key), error)),
+                Err(error) => Err(request_error("remove", self.location(key), error)),
             }
         })
     }
@@ -299,32 +306,35 @@ impl Bucket {
 
 /// The configured region, otherwise the one that other programs on this machine use.
 async fn region(settings: &BucketSettings) -> Region {
-    const USUAL: &str = "us-east-1";
-    let named = |name: &str| std::env::var(name).ok().filter(|region| !region.is_empty());
+    const DEFAULT_REGION: &str = "us-east-1";
+    let env_var = |name: &str| std::env::var(name).ok().filter(|region| !region.is_empty());
     match settings.region.as_str() {
         // For other services, the machine's own AWS region has no meaning.
         "" if !settings.endpoint.is_empty() => {
-            let named = named("AWS_REGION").or_else(|| named("AWS_DEFAULT_REGION"));
-            Region::new(named.unwrap_or_else(|| USUAL.to_string()))
+            let from_env = env_var("AWS_REGION").or_else(|| env_var("AWS_DEFAULT_REGION"));
+            Region::new(from_env.unwrap_or_else(|| DEFAULT_REGION.to_string()))
         }
         "" => {
-            let found = RegionProviderChain::default_provider().or_else(USUAL);
-            found.region().await.unwrap_or(Region::from_static(USUAL))
+            let provider = RegionProviderChain::default_provider().or_else(DEFAULT_REGION);
+            provider
+                .region()
+                .await
+                .unwrap_or(Region::from_static(DEFAULT_REGION))
         }
         region => Region::new(region.to_string()),
     }
 }
 
 /// Repeats a request if the response is interrupted. The library itself only retries until a response begins.
-async fn until_whole<T, F>(ask: impl Fn() -> F) -> Result<T>
+async fn retry_if_interrupted<T, F>(request: impl Fn() -> F) -> Result<T>
 where
     F: Future<Output = Result<T>>,
 {
-    let mut tries = 1;
+    let mut attempts = 1;
     loop {
-        match ask().await {
-            Err(BucketError::BrokenOff { .. }) if tries < TRIES => tries += 1,
-            answer => return answer,
+        match request().await {
+            Err(BucketError::Interrupted { .. }) if attempts < MAX_ATTEMPTS => attempts += 1,
+            result => return result,
         }
     }
 }

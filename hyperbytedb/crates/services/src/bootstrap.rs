@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use auth::Users;
+use auth::Authenticator;
 use config::bootstrap::USERS;
 use influxql::ast::Statement;
 use influxql::{parse_query, quote_ident, quote_string};
@@ -21,16 +21,16 @@ use storage::{Engine, StorageError};
 use crate::statements::QueryService;
 
 /// The directory in which the image looks for init scripts.
-const SCRIPTS: &str = "/docker-entrypoint-initdb.d";
+const SCRIPTS_DIRECTORY: &str = "/docker-entrypoint-initdb.d";
 /// The delay before a statement is retried while the cluster cannot make changes.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// An error in the variables or scripts of the first start.
 #[derive(Debug, thiserror::Error)]
 pub enum FirstStartError {
-    #[error("{asked_by}: {} cannot be read: {error}", path.display())]
+    #[error("{origin}: {} cannot be read: {error}", path.display())]
     Unreadable {
-        asked_by: String,
+        origin: String,
         path: PathBuf,
         error: std::io::Error,
     },
@@ -39,8 +39,8 @@ pub enum FirstStartError {
     )]
     NoPassword(String),
     /// The statement itself is left out, since it may contain a password.
-    #[error("{asked_by}: cannot parse the statement at {place}")]
-    Statement { asked_by: String, place: String },
+    #[error("{origin}: cannot parse the statement at {position}")]
+    Statement { origin: String, position: String },
 }
 type Result<T> = std::result::Result<T, FirstStartError>;
 
@@ -51,10 +51,10 @@ pub struct FirstStart {
 }
 
 /// The origin of some statements (a variable or a script), and their text.
-type Text = (String, String);
+type StatementSource = (String, String);
 
 /// Generates a password for a variable that is not set, and reports it.
-fn make_password(variable: &str) -> Result<String> {
+fn generate_password(variable: &str) -> Result<String> {
     let password = uuid::Uuid::new_v4().simple().to_string();
     tracing::warn!("INFLUXDB_{variable}:{password}");
     Ok(password)
@@ -65,28 +65,28 @@ impl FirstStart {
     ///
     /// # Errors
     /// When a file cannot be read, a statement cannot be parsed, or a cluster lacks a password.
-    pub fn of_environment(with_users: bool, in_cluster: bool) -> Result<Self> {
+    pub fn from_environment(with_users: bool, in_cluster: bool) -> Result<Self> {
         let value = |name: &str| {
             let value = std::env::var(format!("INFLUXDB_{name}")).ok();
             value.filter(|value| !value.is_empty())
         };
-        let make = |variable: &str| match in_cluster {
+        let missing_password = |variable: &str| match in_cluster {
             true => Err(FirstStartError::NoPassword(variable.to_string())),
-            false => make_password(variable),
+            false => generate_password(variable),
         };
-        let mut texts = statements(&value, with_users, &make)?;
-        texts.extend(scripts(Path::new(SCRIPTS))?);
-        let mut first = Self::default();
-        for (asked_by, text) in texts {
+        let mut texts = statements_from_variables(&value, with_users, &missing_password)?;
+        texts.extend(read_scripts(Path::new(SCRIPTS_DIRECTORY))?);
+        let mut first_start = Self::default();
+        for (origin, text) in texts {
             let query = parse_query(&text).map_err(|error| FirstStartError::Statement {
-                asked_by,
-                place: error
+                origin,
+                position: error
                     .position()
-                    .map_or_else(|| "its end".to_string(), |place| place.to_string()),
+                    .map_or_else(|| "its end".to_string(), |position| position.to_string()),
             })?;
-            first.statements.extend(query.statements);
+            first_start.statements.extend(query.statements);
         }
-        Ok(first)
+        Ok(first_start)
     }
 
     /// Runs the statements, once in the life of a server. In a cluster every node runs them in the background; objects
@@ -97,27 +97,27 @@ impl FirstStart {
     pub async fn run(
         self,
         engine: &Arc<Engine>,
-        (query, users): (QueryService, Arc<Users>),
+        (query, users): (QueryService, Arc<Authenticator>),
         cluster: Option<Arc<Cluster>>,
     ) -> std::result::Result<(), StorageError> {
         let Some(cluster) = cluster.filter(|_| !self.statements.is_empty()) else {
             self.run_all(&query, false).await;
-            return engine.end_first_start();
+            return engine.finish_first_start();
         };
         users.expect_admin(true);
         tokio::spawn(async move {
             while cluster.catch_up().await.is_err() {
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             // By now, a node that joined an existing cluster no longer counts as new.
-            let done = match cluster.engine.is_new() {
+            let result = match cluster.engine.is_new() {
                 Ok(true) => {
                     self.run_all(&query, true).await;
-                    cluster.engine.end_first_start()
+                    cluster.engine.finish_first_start()
                 }
                 other => other.map(|_| ()),
             };
-            if let Err(error) = done {
+            if let Err(error) = result {
                 tracing::error!(%error, "cannot record the first start; the next start will repeat it");
             }
             users.expect_admin(false);
@@ -130,11 +130,11 @@ impl FirstStart {
             let text = redact_urls_in(&statement.to_string());
             loop {
                 let statement = statement.clone();
-                let done = query.blocking(move |service| service.run_alone(&statement));
-                match done.await {
+                let result = query.run_blocking(move |service| service.run_internal(&statement));
+                match result.await {
                     Ok(()) => tracing::info!("first start: {text}"),
                     Err(QueryError::Unavailable(_)) if in_cluster => {
-                        tokio::time::sleep(AGAIN).await;
+                        tokio::time::sleep(RETRY_DELAY).await;
                         continue;
                     }
                     Err(error) => tracing::error!(%error, "first start: {text}"),
@@ -146,19 +146,19 @@ impl FirstStart {
 }
 
 /// The statements that the variables specify.
-fn statements(
+fn statements_from_variables(
     value: &dyn Fn(&str) -> Option<String>,
     with_users: bool,
-    make_password: &dyn Fn(&str) -> Result<String>,
-) -> Result<Vec<Text>> {
+    missing_password: &dyn Fn(&str) -> Result<String>,
+) -> Result<Vec<StatementSource>> {
     let database = value("DB").map(|name| quote_ident(&name));
     let mut texts = Vec::new();
-    let mut ask = |variable: &str, text: String| {
+    let mut push = |variable: &str, text: String| {
         texts.push((format!("INFLUXDB_{variable}"), text));
     };
     if let Some(database) = &database {
         let policy = value("DB_RETENTION_POLICY").unwrap_or_default();
-        ask(
+        push(
             "DB_RETENTION_POLICY",
             format!("CREATE DATABASE {database} {policy}"),
         );
@@ -167,8 +167,8 @@ fn statements(
         return Ok(texts);
     };
     let password = |variable: &str| {
-        let given = match (value(variable), value(&format!("{variable}_FILE"))) {
-            (Some(given), _) => given,
+        let plain = match (value(variable), value(&format!("{variable}_FILE"))) {
+            (Some(plain), _) => plain,
             (None, Some(path)) => fs::read_to_string(&path).map_err(|error| {
                 unreadable(
                     &format!("INFLUXDB_{variable}_FILE"),
@@ -176,41 +176,44 @@ fn statements(
                     error,
                 )
             })?,
-            (None, None) => make_password(variable)?,
+            (None, None) => missing_password(variable)?,
         };
-        Ok(quote_string(given.trim_end_matches(['\r', '\n'])))
+        Ok(quote_string(plain.trim_end_matches(['\r', '\n'])))
     };
     let (admin, secret) = (quote_ident(&admin), password("ADMIN_PASSWORD")?);
-    ask(
+    push(
         "ADMIN_USER",
         format!("CREATE USER {admin} WITH PASSWORD {secret} WITH ALL PRIVILEGES"),
     );
-    for (variable, right) in USERS {
+    for (variable, privilege) in USERS {
         let Some(user) = value(variable).map(|name| quote_ident(&name)) else {
             continue;
         };
         let secret = password(&format!("{variable}_PASSWORD"))?;
-        ask(
+        push(
             variable,
             format!("CREATE USER {user} WITH PASSWORD {secret}"),
         );
         if let Some(database) = &database {
-            ask(variable, format!("GRANT {right} ON {database} TO {user}"));
+            push(
+                variable,
+                format!("GRANT {privilege} ON {database} TO {user}"),
+            );
         }
     }
     Ok(texts)
 }
 
-fn unreadable(asked_by: &str, path: &Path, error: std::io::Error) -> FirstStartError {
+fn unreadable(origin: &str, path: &Path, error: std::io::Error) -> FirstStartError {
     FirstStartError::Unreadable {
-        asked_by: asked_by.to_string(),
+        origin: origin.to_string(),
         path: path.into(),
         error,
     }
 }
 
 /// Reads the init scripts, in the order of their names.
-fn scripts(directory: &Path) -> Result<Vec<Text>> {
+fn read_scripts(directory: &Path) -> Result<Vec<StatementSource>> {
     let Ok(entries) = fs::read_dir(directory) else {
         return Ok(Vec::new());
     };
@@ -221,7 +224,7 @@ fn scripts(directory: &Path) -> Result<Vec<Text>> {
     let mut texts = Vec::new();
     for path in paths {
         let name = path.display().to_string();
-        if path.extension().is_none_or(|ending| ending != "iql") {
+        if path.extension().is_none_or(|extension| extension != "iql") {
             tracing::warn!("{name}: only files that end with .iql are run");
             continue;
         }
@@ -235,23 +238,26 @@ fn scripts(directory: &Path) -> Result<Vec<Text>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use config::bootstrap::is_for_start;
+    use config::bootstrap::is_first_start_variable;
 
-    fn asked(variables: &[(&str, &str)], with_users: bool) -> Vec<String> {
+    fn statements_for(variables: &[(&str, &str)], with_users: bool) -> Vec<String> {
         let value = |name: &str| {
-            let found = variables.iter().find(|(known, _)| *known == name);
-            found.map(|(_, value)| (*value).to_string())
+            let entry = variables.iter().find(|(variable, _)| *variable == name);
+            entry.map(|(_, value)| (*value).to_string())
         };
-        let make = |variable: &str| Ok(format!("made for {variable}"));
-        let texts = statements(&value, with_users, &make).unwrap();
+        let missing_password = |variable: &str| Ok(format!("made for {variable}"));
+        let texts = statements_from_variables(&value, with_users, &missing_password).unwrap();
         texts.into_iter().map(|(_, text)| text).collect()
     }
 
     #[test]
-    fn variables_ask_for_a_database_and_users_as_they_do_of_influxdb() {
-        assert!(asked(&[], true).is_empty());
+    fn variables_create_database_and_users_like_influxdb() {
+        assert!(statements_for(&[], true).is_empty());
         let database = [("DB", "my-db"), ("ADMIN_USER", "root")];
-        assert_eq!(asked(&database, false), ["CREATE DATABASE \"my-db\" "]);
+        assert_eq!(
+            statements_for(&database, false),
+            ["CREATE DATABASE \"my-db\" "]
+        );
         let all = [
             ("DB", "d"),
             ("DB_RETENTION_POLICY", "WITH DURATION 7d"),
@@ -261,7 +267,7 @@ mod tests {
             ("READ_USER", "r"),
             ("READ_USER_PASSWORD", "p"),
         ];
-        let statements = asked(&all, true);
+        let statements = statements_for(&all, true);
         assert_eq!(
             statements,
             [
@@ -279,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn passwords_and_statements_may_be_in_files() {
+    fn reads_passwords_and_scripts_from_files() {
         let directory = tempfile::tempdir().unwrap();
         let secret = directory.path().join("secret");
         fs::write(&secret, "from a file\n").unwrap();
@@ -288,34 +294,36 @@ mod tests {
             ("ADMIN_USER", "root"),
             ("ADMIN_PASSWORD_FILE", secret.as_str()),
         ];
-        assert!(asked(&user, true)[0].contains("'from a file'"));
+        assert!(statements_for(&user, true)[0].contains("'from a file'"));
         for (name, text) in [("2.iql", "second"), ("1.iql", "first"), ("3.sh", "no")] {
             fs::write(directory.path().join(name), text).unwrap();
         }
-        let texts = scripts(directory.path()).unwrap();
+        let texts = read_scripts(directory.path()).unwrap();
         let texts: Vec<String> = texts.into_iter().map(|(_, text)| text).collect();
         assert_eq!(texts, ["first", "second"]);
     }
 
     #[test]
-    fn a_password_that_is_not_there_is_none_that_is_made() {
+    fn missing_password_file_is_an_error() {
         let value = |name: &str| match name {
             "ADMIN_USER" => Some("root".to_string()),
             "ADMIN_PASSWORD_FILE" => Some("/no/such/secret".to_string()),
             _ => None,
         };
-        let make = |variable: &str| Err(FirstStartError::NoPassword(variable.into()));
-        let refused = statements(&value, true, &make).unwrap_err().to_string();
-        assert!(refused.contains("/no/such/secret"), "{refused}");
+        let missing_password = |variable: &str| Err(FirstStartError::NoPassword(variable.into()));
+        let message = statements_from_variables(&value, true, &missing_password)
+            .unwrap_err()
+            .to_string();
+        assert!(message.contains("/no/such/secret"), "{message}");
     }
 
     #[test]
-    fn variables_of_the_start_are_none_of_the_configuration() {
+    fn first_start_variables_are_not_config_keys() {
         for name in ["DB", "USER", "READ_USER_PASSWORD_FILE", "ADMIN_PASSWORD"] {
-            assert!(is_for_start(name), "{name}");
+            assert!(is_first_start_variable(name), "{name}");
         }
         for name in ["HTTP_AUTH_ENABLED", "DATA_DIR"] {
-            assert!(!is_for_start(name), "{name}");
+            assert!(!is_first_start_variable(name), "{name}");
         }
     }
 }

@@ -13,33 +13,33 @@ pub struct Cardinality {
     database: String,
     series: usize,
     /// The limits at which new series are rejected; `null` without a limit.
-    limits: Limits,
+    limits: CardinalityLimits,
     /// The largest first.
-    measurements: Vec<Measurement>,
-    tags: Vec<Tag>,
-    top_values: Vec<TagValue>,
+    measurements: Vec<MeasurementCardinality>,
+    tags: Vec<TagCardinality>,
+    top_values: Vec<TagValueCardinality>,
 }
 
 #[derive(Debug, Serialize)]
-struct Limits {
+struct CardinalityLimits {
     series: Option<usize>,
     values_per_tag: Option<usize>,
 }
 
 #[derive(Debug, Serialize)]
-struct Measurement {
+struct MeasurementCardinality {
     name: String,
     series: usize,
 }
 
 #[derive(Debug, Serialize)]
-struct Tag {
+struct TagCardinality {
     key: String,
     values: usize,
 }
 
 #[derive(Debug, Serialize)]
-struct TagValue {
+struct TagValueCardinality {
     key: String,
     value: String,
     series: u64,
@@ -47,7 +47,7 @@ struct TagValue {
 
 /// The scope of the count.
 #[derive(Debug)]
-pub struct Asked<'a> {
+pub struct CardinalityRequest<'a> {
     pub database: &'a str,
     pub policy: Option<&'a str>,
     /// The measurement whose tags are counted.
@@ -60,12 +60,15 @@ pub struct Asked<'a> {
 ///
 /// # Errors
 /// When the database does not exist.
-pub fn cardinality(engine: &Engine, asked: &Asked<'_>) -> Result<Cardinality, StorageError> {
+pub fn cardinality(
+    engine: &Engine,
+    request: &CardinalityRequest<'_>,
+) -> Result<Cardinality, StorageError> {
     let mut tables = engine.with_schema(|schema| {
-        schema.database(asked.database)?;
-        Ok::<_, StorageError>(schema.tables(Some(asked.database)))
+        schema.database(request.database)?;
+        Ok::<_, StorageError>(schema.tables(Some(request.database)))
     })?;
-    tables.retain(|table| asked.policy.is_none_or(|policy| table.policy() == policy));
+    tables.retain(|table| request.policy.is_none_or(|policy| table.policy() == policy));
     let mut sizes: BTreeMap<String, usize> = BTreeMap::new();
     for table in &tables {
         *sizes.entry(table.name().measurement.clone()).or_default() += table.series_count();
@@ -73,30 +76,30 @@ pub fn cardinality(engine: &Engine, asked: &Asked<'_>) -> Result<Cardinality, St
     let series = sizes.values().sum();
     let sizes = sizes
         .into_iter()
-        .map(|(name, series)| Measurement { name, series });
-    let mut measurements: Vec<Measurement> = sizes.collect();
-    measurements.sort_by_key(|own| Reverse(own.series));
-    measurements.truncate(asked.top);
-    let is_asked =
-        |table: &&Arc<Table>| Some(table.name().measurement.as_str()) == asked.measurement;
-    let of_measurement: Vec<&Arc<Table>> = tables.iter().filter(is_asked).collect();
+        .map(|(name, series)| MeasurementCardinality { name, series });
+    let mut measurements: Vec<MeasurementCardinality> = sizes.collect();
+    measurements.sort_by_key(|measurement| Reverse(measurement.series));
+    measurements.truncate(request.top);
+    let is_requested =
+        |table: &&Arc<Table>| Some(table.name().measurement.as_str()) == request.measurement;
+    let measurement_tables: Vec<&Arc<Table>> = tables.iter().filter(is_requested).collect();
     let limit = |limit: usize| (limit > 0).then_some(limit);
-    let (series_max, tag_values_max) = engine.series_limits();
+    let (max_series, max_tag_values) = engine.series_limits();
     Ok(Cardinality {
-        database: asked.database.to_string(),
+        database: request.database.to_string(),
         series,
-        limits: Limits {
-            series: limit(series_max),
-            values_per_tag: limit(tag_values_max),
+        limits: CardinalityLimits {
+            series: limit(max_series),
+            values_per_tag: limit(max_tag_values),
         },
         measurements,
-        tags: tags(&of_measurement),
-        top_values: top_values(&of_measurement, asked.top),
+        tags: tags(&measurement_tables),
+        top_values: top_values(&measurement_tables, request.top),
     })
 }
 
 /// The tags of a measurement, those with the most values first.
-fn tags(tables: &[&Arc<Table>]) -> Vec<Tag> {
+fn tags(tables: &[&Arc<Table>]) -> Vec<TagCardinality> {
     let keys: BTreeSet<String> = tables.iter().flat_map(|table| table.tag_keys()).collect();
     let values = |key: &str| match tables {
         [table] => table.tag_value_count(key),
@@ -112,17 +115,17 @@ fn tags(tables: &[&Arc<Table>]) -> Vec<Tag> {
             values.len()
         }
     };
-    let tags = keys.into_iter().map(|key| Tag {
+    let tags = keys.into_iter().map(|key| TagCardinality {
         values: values(&key),
         key,
     });
-    let mut tags: Vec<Tag> = tags.collect();
+    let mut tags: Vec<TagCardinality> = tags.collect();
     tags.sort_by_key(|tag| Reverse(tag.values));
     tags
 }
 
 /// The values that most series have.
-fn top_values(tables: &[&Arc<Table>], top: usize) -> Vec<TagValue> {
+fn top_values(tables: &[&Arc<Table>], top: usize) -> Vec<TagValueCardinality> {
     let mut series: HashMap<(String, String), u64> = HashMap::new();
     for table in tables {
         table.with_series(|index| {
@@ -135,16 +138,16 @@ fn top_values(tables: &[&Arc<Table>], top: usize) -> Vec<TagValue> {
                     }
                 }
             }
-            for Reverse((own, key, value)) in largest {
+            for Reverse((count, key, value)) in largest {
                 let name = (key.to_string(), value.to_string());
-                *series.entry(name).or_default() += own;
+                *series.entry(name).or_default() += count;
             }
         });
     }
     let values = series
         .into_iter()
-        .map(|((key, value), series)| TagValue { key, value, series });
-    let mut values: Vec<TagValue> = values.collect();
+        .map(|((key, value), series)| TagValueCardinality { key, value, series });
+    let mut values: Vec<TagValueCardinality> = values.collect();
     values.sort_by(|a, b| (b.series, &a.key, &a.value).cmp(&(a.series, &b.key, &b.value)));
     values.truncate(top);
     values

@@ -12,17 +12,17 @@ const PAGE_BYTES: usize = 1 << 20;
 ///
 /// mimalloc purges memory that has been free for a while only when one of its pages becomes free. On an idle server
 /// this never happens, and the memory of the last flush or query would stay allocated.
-pub struct GiveBack;
+pub struct MemoryPurger;
 
-impl Worker for GiveBack {
+impl Worker for MemoryPurger {
     const NAME: &'static str = "memory";
 
-    async fn work(&mut self) {
+    async fn run_once(&mut self) {
         // The buffer is never touched, so it uses no physical memory.
         drop(black_box(Vec::<u8>::with_capacity(PAGE_BYTES)));
     }
 
-    async fn rest(&mut self) {
+    async fn wait_until_due(&mut self) {
         // The time for which mimalloc keeps free memory for reuse.
         tokio::time::sleep(Duration::from_secs(1)).await;
     }

@@ -12,17 +12,17 @@ mod users;
 use std::sync::Arc;
 
 use migration_protocol::{COPY_USER, Status, SyncRequest, SyncResponse};
-use replication::{Changes, FeedError};
-use storage::migration::{MigrationStep, RunRecord, Scope, SourceLink};
-use storage::{Change, Engine, MigrationError, Schema, StorageError, Version};
+use replication::{ReplicationError, SchemaChanger};
+use storage::migration::{MigrationStep, RunRecord, SourceLink, VerifyScope};
+use storage::{Engine, MigrationError, Schema, SchemaChange, StorageError, Version};
 
 /// The maximum number of times that the schema is planned, for the next stage or because a client has changed it.
 const PLANS_MAX: usize = 200;
 
 /// Changes that bring the schema closer to the source's, and messages for the user.
 #[derive(Debug, Default, PartialEq)]
-struct Plan {
-    changes: Vec<Change>,
+struct SchemaPlan {
+    changes: Vec<SchemaChange>,
     /// Differences that are meant to stay.
     notes: Vec<String>,
     /// Parts of the source that cannot be migrated.
@@ -33,12 +33,12 @@ struct Plan {
 #[derive(Clone)]
 pub struct MigrationService {
     engine: Arc<Engine>,
-    changes: Changes,
+    changes: SchemaChanger,
 }
 
 impl MigrationService {
     #[must_use]
-    pub fn new(engine: Arc<Engine>, changes: Changes) -> Self {
+    pub fn new(engine: Arc<Engine>, changes: SchemaChanger) -> Self {
         Self { engine, changes }
     }
 
@@ -46,7 +46,7 @@ impl MigrationService {
     ///
     /// # Errors
     /// When the cluster does not answer.
-    pub fn status(&self, as_of_ns: Option<i64>) -> Result<Status, FeedError> {
+    pub fn status(&self, as_of_ns: Option<i64>) -> Result<Status, ReplicationError> {
         self.changes.catch_up_for_change()?;
         let as_of_ns = self.source_time(as_of_ns);
         Ok(self
@@ -58,31 +58,31 @@ impl MigrationService {
     ///
     /// # Errors
     /// When the source would undo earlier work, or a change is refused.
-    pub fn sync(&self, request: &SyncRequest) -> Result<SyncResponse, FeedError> {
+    pub fn sync(&self, request: &SyncRequest) -> Result<SyncResponse, ReplicationError> {
         self.changes.catch_up_for_change()?;
         let as_of_ns = self.source_time(request.as_of_ns.filter(|_| !request.is_forced));
         self.engine
             .with_schema(|schema| source::check(schema, request, as_of_ns))
-            .map_err(|refusal| FeedError::Refused(refusal.to_string()))?;
-        self.step(MigrationStep::Open {
-            source_marks: request.source_marks.clone(),
-            forgets_users: request.is_forced,
+            .map_err(|error| ReplicationError::Rejected(error.to_string()))?;
+        self.apply_step(MigrationStep::Open {
+            source_fingerprints: request.source_marks.clone(),
+            reset_users: request.is_forced,
         })?;
         let mut run = None;
         if request.is_run {
-            self.step(MigrationStep::BeginRun { as_of_ns })?;
+            self.apply_step(MigrationStep::BeginRun { as_of_ns })?;
             run = self
                 .engine
                 .with_schema(|schema| schema.open_migration().map(|open| open.last_run))?;
         }
         let links = self
             .engine
-            .with_schema(|schema| links(schema, request, as_of_ns, run))?;
+            .with_schema(|schema| source_links(schema, request, as_of_ns, run))?;
         for (database, link) in links {
-            self.step(MigrationStep::Link { database, link })?;
+            self.apply_step(MigrationStep::Link { database, link })?;
         }
         if request.users.is_some() {
-            self.step(MigrationStep::SyncUsers { as_of_ns })?;
+            self.apply_step(MigrationStep::SyncUsers { as_of_ns })?;
         }
         let plan = self.converge(|schema, has_client_points| {
             let mut plan = databases::plan(schema, request, as_of_ns, has_client_points)?;
@@ -102,30 +102,30 @@ impl MigrationService {
     ///
     /// # Errors
     /// When no migration is open, or the cluster cannot agree on the change.
-    pub fn set_copy_password(&self, password: &str) -> Result<(), FeedError> {
-        let hash = auth::hash(password).map_err(FeedError::Refused)?;
+    pub fn set_copy_password(&self, password: &str) -> Result<(), ReplicationError> {
+        let hash = auth::hash(password).map_err(ReplicationError::Rejected)?;
         let converged = self.converge(|schema, _| {
             let (name, hash) = (COPY_USER.to_string(), hash.clone());
             let change = match schema.user(COPY_USER) {
-                Err(_) => Some(Change::CreateUser {
+                Err(_) => Some(SchemaChange::CreateUser {
                     name,
                     hash,
                     admin: false,
                 }),
                 // A user that a client has created may have privileges.
                 Ok(user) if user.admin || !user.privileges.is_empty() => {
-                    Some(Change::DropUser { name })
+                    Some(SchemaChange::DropUser { name })
                 }
-                Ok(user) if user.hash != hash => Some(Change::SetPassword {
+                Ok(user) if user.hash != hash => Some(SchemaChange::SetPassword {
                     name,
                     hash,
-                    instead_of: None,
+                    expected_hash: None,
                 }),
                 Ok(_) => None,
             };
-            Ok(Plan {
+            Ok(SchemaPlan {
                 changes: change.into_iter().collect(),
-                ..Plan::default()
+                ..SchemaPlan::default()
             })
         });
         converged.map(drop)
@@ -135,9 +135,9 @@ impl MigrationService {
     ///
     /// # Errors
     /// When no migration is open, or a file cannot be read.
-    pub fn obstacles(&self) -> Result<Vec<String>, FeedError> {
+    pub fn finish_blockers(&self) -> Result<Vec<String>, ReplicationError> {
         self.changes.catch_up_for_change()?;
-        let (mut obstacles, mut scopes) = (Vec::new(), Vec::new());
+        let (mut blockers, mut scopes) = (Vec::new(), Vec::new());
         self.engine.with_schema(|schema| {
             let migration = schema.open_migration()?;
             let mut runs = migration
@@ -150,25 +150,25 @@ impl MigrationService {
                     continue;
                 };
                 let Some(run) = link.run.filter(|run| run.is_verified) else {
-                    obstacles.push(format!(
+                    blockers.push(format!(
                         "the last run did not copy and verify all of {:?}",
                         database.name
                     ));
                     continue;
                 };
-                if run.is_partial && link.was_selected_whole {
+                if run.is_partial && link.was_fully_selected {
                     let name = &database.name;
-                    obstacles.push(format!(
+                    blockers.push(format!(
                         "the last run copied only some retention policies or time ranges of {name:?}"
                     ));
                 }
                 if has_final_run && !run.is_from_directory {
-                    obstacles.push(format!(
+                    blockers.push(format!(
                         "the run from the data directory did not include {:?}",
                         database.name
                     ));
                 }
-                scopes.extend(database.policies.iter().map(|policy| Scope {
+                scopes.extend(database.policies.iter().map(|policy| VerifyScope {
                     database: database.name.clone(),
                     policy: policy.name.clone(),
                     time: (i64::MIN, i64::MAX),
@@ -179,20 +179,20 @@ impl MigrationService {
         })?;
         for scope in scopes {
             if self.engine.has_later_copies(&scope)? {
-                obstacles.push(format!(
+                blockers.push(format!(
                     "InfluxDB accepted writes to {:?}.{:?} after the source of the last run was captured",
                     scope.database, scope.policy
                 ));
             }
         }
-        Ok(obstacles)
+        Ok(blockers)
     }
 
     /// Removes what only the migration needed, and closes it.
     ///
     /// # Errors
     /// When no migration is open, or the cluster cannot agree on a change.
-    pub fn close(&self, is_finished: bool) -> Result<(), FeedError> {
+    pub fn close(&self, is_finished: bool) -> Result<(), ReplicationError> {
         self.changes.catch_up_for_change()?;
         self.converge(|schema, has_client_points| {
             let mut plan = databases::plan_closing(schema, has_client_points)?;
@@ -201,19 +201,19 @@ impl MigrationService {
                 schema
                     .user(COPY_USER)
                     .ok()
-                    .map(|_| Change::DropUser { name }),
+                    .map(|_| SchemaChange::DropUser { name }),
             );
             Ok(plan)
         })?;
-        self.step(MigrationStep::Close { is_finished })
+        self.apply_step(MigrationStep::Close { is_finished })
     }
 
     /// Applies a migration step on all nodes.
     ///
     /// # Errors
     /// When it conflicts with the state of the migration, or the cluster cannot agree on it.
-    pub fn step(&self, step: MigrationStep) -> Result<(), FeedError> {
-        self.changes.make(&Change::Migration(step))
+    pub fn apply_step(&self, apply_step: MigrationStep) -> Result<(), ReplicationError> {
+        self.changes.apply(&SchemaChange::Migration(apply_step))
     }
 
     /// The time of a source, which cannot be in the future; `None` stands for now.
@@ -226,12 +226,12 @@ impl MigrationService {
     /// Carries out plans until one has no changes, and returns that one.
     fn converge(
         &self,
-        plan: impl Fn(&Schema, databases::ClientPoints<'_>) -> Result<Plan, StorageError>,
-    ) -> Result<Plan, FeedError> {
+        plan: impl Fn(&Schema, databases::HasClientPoints<'_>) -> Result<SchemaPlan, StorageError>,
+    ) -> Result<SchemaPlan, ReplicationError> {
         let revision =
             |schema: &Schema| schema.open_migration().map(|migration| migration.revision);
         for _ in 0..PLANS_MAX {
-            let (planned_at, mut plan) = self.engine.with_schema(|schema| {
+            let (planned_revision, mut plan) = self.engine.with_schema(|schema| {
                 let has_client_points =
                     |database: &str, policy: &str| schema.has_client_points(database, policy);
                 Ok::<_, StorageError>((revision(schema)?, plan(schema, &has_client_points)?))
@@ -240,10 +240,10 @@ impl MigrationService {
                 return Ok(plan);
             }
             let applied = plan.changes.drain(..).try_for_each(|change| {
-                let (revision, change) = (planned_at, Box::new(change));
-                self.step(MigrationStep::Apply { revision, change })
+                let (revision, change) = (planned_revision, Box::new(change));
+                self.apply_step(MigrationStep::Apply { revision, change })
             });
-            if self.engine.with_schema(revision)? == planned_at {
+            if self.engine.with_schema(revision)? == planned_revision {
                 applied?;
             }
         }
@@ -252,7 +252,7 @@ impl MigrationService {
 }
 
 /// The links of the databases of a request, including those that the source no longer has.
-fn links(
+fn source_links(
     schema: &Schema,
     request: &SyncRequest,
     as_of_ns: i64,
@@ -282,7 +282,7 @@ fn links(
         if let Some(source) = source {
             link.source_name.clone_from(&source.source_name);
         }
-        link.was_selected_whole |= !request.is_partial;
+        link.was_fully_selected |= !request.is_partial;
         if let Some(version) = run {
             link.run = Some(RunRecord {
                 version,

@@ -7,4 +7,4 @@ mod vars;
 
 pub use diagnostics::Diagnostics;
 pub use statistics::{Counter, Statistics, collect};
-pub use vars::vars;
+pub use vars::debug_vars;

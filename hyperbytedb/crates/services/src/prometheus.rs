@@ -9,9 +9,9 @@ mod write;
 pub use messages::{ReadRequest, ReadResponse, WriteRequest};
 use prost::Message;
 use query::error::QueryError;
-pub use read::answer;
+pub use read::execute_read;
 pub use symbols::SymbolRequest;
-pub use write::batch_of;
+pub use write::to_batch;
 
 /// The label that holds the metric name.
 const NAME_LABEL: &str = "__name__";
@@ -28,7 +28,7 @@ pub enum PrometheusError {
     )]
     TooLarge(usize),
     #[error("the response is too large for Snappy compression")]
-    AnswerTooLarge,
+    ResponseTooLarge,
     #[error("proto: {0}")]
     Protobuf(#[from] messages::WireError),
     #[error("unknown match type {0}")]
@@ -46,10 +46,10 @@ pub fn decode<M: messages::Decode>(body: &[u8], limit: usize) -> Result<M, Prome
     if length > limit {
         return Err(PrometheusError::TooLarge(limit));
     }
-    let plain = snap::raw::Decoder::new()
+    let decompressed = snap::raw::Decoder::new()
         .decompress_vec(body)
         .map_err(|_| PrometheusError::Snappy)?;
-    Ok(M::from_protobuf(plain.into())?)
+    Ok(M::from_protobuf(decompressed.into())?)
 }
 
 /// Encodes and compresses a response.
@@ -59,7 +59,7 @@ pub fn decode<M: messages::Decode>(body: &[u8], limit: usize) -> Result<M, Prome
 pub fn encode(response: &ReadResponse) -> Result<Vec<u8>, PrometheusError> {
     snap::raw::Encoder::new()
         .compress_vec(&response.encode_to_vec())
-        .map_err(|_| PrometheusError::AnswerTooLarge)
+        .map_err(|_| PrometheusError::ResponseTooLarge)
 }
 
 #[cfg(test)]
@@ -67,14 +67,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_snappy_or_lies_about_its_size_is_refused() {
+    fn decode_rejects_invalid_or_oversized_bodies() {
         let decoded = decode::<WriteRequest>(b"garbage", 1 << 20);
         assert!(matches!(decoded, Err(PrometheusError::Snappy)));
         // A declared length of almost 4 GiB without any data.
         let decoded = decode::<WriteRequest>(&[0xff, 0xff, 0xff, 0xff, 0x0f], 100);
         assert!(matches!(decoded, Err(PrometheusError::TooLarge(100))));
-        let packed = snap::raw::Encoder::new().compress_vec(&[0xff; 9]).unwrap();
-        let decoded = decode::<WriteRequest>(&packed, 100);
+        let compressed = snap::raw::Encoder::new().compress_vec(&[0xff; 9]).unwrap();
+        let decoded = decode::<WriteRequest>(&compressed, 100);
         assert!(matches!(decoded, Err(PrometheusError::Protobuf(_))));
     }
 }

@@ -8,9 +8,9 @@ mod digest;
 mod entries;
 mod list;
 pub mod metrics;
-mod watch;
+mod tracker;
 
-pub use digest::Digest;
-pub use entries::{Entries, Entry, Outcome};
-pub use list::{Listing, Sort, UnknownSort};
-pub use watch::{Statements, Watched};
+pub use digest::StatementDigest;
+pub use entries::{ExecutionOutcome, SummaryEntries, SummaryEntry};
+pub use list::{SortKey, SummaryRequest, UnknownSortKey};
+pub use tracker::{StatementRecorder, StatementTracker};

@@ -21,5 +21,5 @@ mod users;
 
 pub use error::StatementError;
 pub use query_thread::spawn as spawn_query;
-pub use service::{QueryLimits, QueryParts, QueryRequest, QueryService};
-pub use stream::Chunk;
+pub use service::{QueryLimits, QueryRequest, QueryService, QueryServiceParts};
+pub use stream::ResponseChunk;

@@ -2,7 +2,7 @@
 //! and secondary servers depend on it.
 //!
 //! Each subscribed retention policy has one backlog. Each destination of a subscription with mode `ALL` has its own
-//! cursor into it; the destinations of a subscription with mode `ANY` share one. A backlog is bounded and never slows
+//! cursor into it; the destinations of a subscription with mode `MATCH_ALL_REGEX` share one. A backlog is bounded and never slows
 //! down a write: points that do not fit or wait for too long are counted as lost.
 
 mod backlog;
@@ -21,31 +21,31 @@ use self::backlog::Backlog;
 use crate::monitor::Statistics;
 
 pub use certificates::TlsError;
-pub use worker::{Delivery, Settings};
+pub use worker::{DeliverySettings, DeliveryWorker};
 
 /// Lists the identities of the servers that have already delivered a write.
-pub const PASSED: &str = "x-hyperbytedb-passed";
+pub const PASSED_HEADER: &str = "x-hyperbytedb-passed";
 
 /// A database and a retention policy. Backlogs are keyed by the database's stored name, which a rename does not change.
-pub type Target = (String, String);
+pub type SubscriptionTarget = (String, String);
 
 /// Accepts points for delivery. Cheap to clone.
 #[derive(Clone)]
-pub struct Subscriber(Arc<Shared>);
+pub struct Subscriber(Arc<SubscriberState>);
 
-struct Shared {
+struct SubscriberState {
     engine: Arc<Engine>,
     statistics: Arc<Statistics>,
     /// Each with the number of subscriptions that read it.
-    backlogs: RwLock<HashMap<Target, (Arc<Backlog>, usize)>>,
+    backlogs: RwLock<HashMap<SubscriptionTarget, (Arc<Backlog>, usize)>>,
     /// `None` if subscriptions are off.
-    tasks: Mutex<Option<worker::Tasks>>,
+    tasks: Mutex<Option<worker::DeliveryTasks>>,
 }
 
 impl Subscriber {
     #[must_use]
     pub fn new(engine: Arc<Engine>, statistics: Arc<Statistics>) -> Self {
-        Self(Arc::new(Shared {
+        Self(Arc::new(SubscriberState {
             engine,
             statistics,
             tasks: Mutex::default(),
@@ -53,10 +53,15 @@ impl Subscriber {
         }))
     }
 
-    /// The subscribed database and policy that a write targets, if there are any. `passed` is the
-    /// [`PASSED`] header of the write, which prevents this server from delivering it twice.
+    /// The subscribed database and policy that a write targets, if there are any. `delivered_by` is the
+    /// [`PASSED_HEADER`] header of the write, which prevents this server from delivering it twice.
     #[must_use]
-    pub fn subscribed(&self, database: &str, policy: Option<&str>, passed: &str) -> Option<Target> {
+    pub fn subscribed_target(
+        &self,
+        database: &str,
+        policy: Option<&str>,
+        delivered_by: &str,
+    ) -> Option<SubscriptionTarget> {
         let shared = &self.0;
         let (target, subscriptions) = shared.engine.with_schema(|schema| {
             let database = schema.write_target(database, shared.engine.now_ns()).ok()?;
@@ -67,18 +72,21 @@ impl Subscriber {
                 .count();
             (count > 0).then(|| ((database.stored_name().to_string(), policy.clone()), count))
         })?;
-        if !passed.is_empty() {
-            let own = self.identity();
-            if passed.split(',').any(|server| server.trim() == own) {
+        if !delivered_by.is_empty() {
+            let local_id = self.identity();
+            if delivered_by
+                .split(',')
+                .any(|server| server.trim() == local_id)
+            {
                 return None;
             }
         }
-        let served = || shared.backlogs.read().get(&target).map(|(_, count)| *count);
-        if served() != Some(subscriptions) {
+        let active_count = || shared.backlogs.read().get(&target).map(|(_, count)| *count);
+        if active_count() != Some(subscriptions) {
             // A new subscription must get this write, and the worker only polls.
             self.update_tasks();
         }
-        served().map(|_| target.clone())
+        active_count().map(|_| target.clone())
     }
 
     fn update_tasks(&self) {
@@ -88,7 +96,7 @@ impl Subscriber {
     }
 
     /// Queues points for all destinations of a policy.
-    pub fn publish(&self, target: &Target, batch: &Batch, passed: &str) {
+    pub fn publish(&self, target: &SubscriptionTarget, batch: &Batch, delivered_by: &str) {
         let backlog = self.0.backlogs.read().get(target).cloned();
         let Some((backlog, _)) = backlog else { return };
         let (mut lines, mut points) = (Vec::new(), 0);
@@ -108,11 +116,11 @@ impl Subscriber {
         if points == 0 {
             return;
         }
-        let passed = match passed {
+        let delivered_by = match delivered_by {
             "" => self.identity(),
-            passed => format!("{passed},{}", self.identity()),
+            delivered_by => format!("{delivered_by},{}", self.identity()),
         };
-        backlog.append(lines, points, &passed, Instant::now());
+        backlog.append(lines, points, &delivered_by, Instant::now());
     }
 
     /// The identity of the cluster, or of this server if it is standalone.

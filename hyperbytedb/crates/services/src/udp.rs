@@ -3,4 +3,4 @@
 mod batch;
 mod listener;
 
-pub use listener::{Listener, Settings};
+pub use listener::{UdpListener, UdpSettings};

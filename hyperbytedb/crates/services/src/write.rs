@@ -4,6 +4,6 @@ mod destination;
 mod error;
 mod service;
 
-pub use destination::{Destination, check_current_name};
+pub use destination::{WriteDestination, check_current_name};
 pub use error::WriteError;
 pub use service::{BodyFormat, Consistency, WriteRequest, WriteService};

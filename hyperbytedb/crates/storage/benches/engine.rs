@@ -7,7 +7,8 @@ use divan::Bencher;
 use divan::counter::ItemsCount;
 use points::{Batch, FieldColumn, Table, TagSet, Values};
 use storage::{
-    ColumnId, Engine, EngineConfig, Origin, Rows, SeriesFilter, Sync, TableName, WriteRequest,
+    ColumnId, Engine, EngineConfig, Rows, SeriesFilter, SyncPolicy, TableName, WriteOrigin,
+    WriteRequest,
 };
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
@@ -15,8 +16,8 @@ use tokio::runtime::{Builder, Runtime};
 const HOSTS: usize = 100;
 const FIELDS: usize = 10;
 /// Points per host in one write, and in one flush.
-const POINTS_OF_WRITE: usize = 50;
-const POINTS_OF_FLUSH: usize = 1_000;
+const POINTS_PER_WRITE: usize = 50;
+const POINTS_PER_FLUSH: usize = 1_000;
 const STEP_NS: i64 = 1_000_000_000;
 const START_NS: i64 = 1_704_067_200_000_000_000;
 
@@ -25,26 +26,26 @@ fn main() {
 }
 
 /// An engine in a directory of its own. Only data files wait for the disk.
-struct Opened {
+struct BenchEngine {
     engine: Engine,
     runtime: Runtime,
     /// The time of the next point.
-    next: AtomicI64,
+    next_time: AtomicI64,
     _directory: TempDir,
 }
 
-impl Opened {
+impl BenchEngine {
     fn new() -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let config = EngineConfig {
-            sync: Sync::Off,
+            sync: SyncPolicy::Off,
             cache_bytes_max: 4 << 30,
             flush_bytes: 4 << 30,
             ..EngineConfig::in_directory(directory.path())
         };
         let engine = Engine::open(config).expect("an engine");
         engine
-            .change(&storage::Change::CreateDatabase {
+            .apply_change(&storage::SchemaChange::CreateDatabase {
                 name: "db".into(),
                 policy: None,
             })
@@ -55,7 +56,7 @@ impl Opened {
                 .enable_time()
                 .build()
                 .expect("a runtime"),
-            next: AtomicI64::new(START_NS),
+            next_time: AtomicI64::new(START_NS),
             _directory: directory,
         }
     }
@@ -63,7 +64,7 @@ impl Opened {
     /// Points of all hosts at the next times.
     fn batch(&self, points: usize) -> Batch {
         let start = self
-            .next
+            .next_time
             .fetch_add(points as i64 * STEP_NS, Ordering::Relaxed);
         let rows = HOSTS * points;
         let fields = (0..FIELDS).map(|field| FieldColumn {
@@ -76,7 +77,7 @@ impl Opened {
             tables: vec![Table {
                 measurement: "cpu".into(),
                 series: (0..HOSTS).map(tags).collect(),
-                series_of_row: (0..rows).map(|row| (row % HOSTS) as u32).collect(),
+                series_indexes: (0..rows).map(|row| (row % HOSTS) as u32).collect(),
                 times: (0..rows)
                     .map(|row| start + (row / HOSTS) as i64 * STEP_NS)
                     .collect(),
@@ -90,7 +91,7 @@ impl Opened {
             database: "db".into(),
             policy: None,
             batch,
-            origin: Origin::Local,
+            origin: WriteOrigin::Local,
             returns_stored: false,
             options: Default::default(),
         };
@@ -129,35 +130,35 @@ fn value(row: usize, field: usize) -> i64 {
 /// Checks and sorts the points, appends them to the WAL (without fsync), and makes them visible.
 #[divan::bench(sample_count = 100)]
 fn write_5000_points(bencher: Bencher) {
-    let opened = Opened::new();
+    let fixture = BenchEngine::new();
     bencher
-        .counter(ItemsCount::new(HOSTS * POINTS_OF_WRITE))
-        .with_inputs(|| opened.batch(POINTS_OF_WRITE))
-        .bench_values(|batch| opened.write(batch));
+        .counter(ItemsCount::new(HOSTS * POINTS_PER_WRITE))
+        .with_inputs(|| fixture.batch(POINTS_PER_WRITE))
+        .bench_values(|batch| fixture.write(batch));
 }
 
 /// Merges, encodes, syncs and commits the points.
 #[divan::bench(sample_count = 20, sample_size = 1)]
 fn flush_100000_points(bencher: Bencher) {
-    let opened = Opened::new();
+    let fixture = BenchEngine::new();
     bencher
-        .counter(ItemsCount::new(HOSTS * POINTS_OF_FLUSH))
-        .with_inputs(|| opened.write(opened.batch(POINTS_OF_FLUSH)))
-        .bench_values(|()| opened.engine.flush().expect("a flush"));
+        .counter(ItemsCount::new(HOSTS * POINTS_PER_FLUSH))
+        .with_inputs(|| fixture.write(fixture.batch(POINTS_PER_FLUSH)))
+        .bench_values(|()| fixture.engine.flush().expect("a flush"));
 }
 
 /// Reads one host of a hundred, from a file whose footer is cached.
 #[divan::bench(args = [1, 10])]
 fn read_one_series(bencher: Bencher, columns: u32) {
-    let opened = Opened::new();
-    opened.write(opened.batch(POINTS_OF_FLUSH));
-    opened.engine.flush().expect("a flush");
+    let fixture = BenchEngine::new();
+    fixture.write(fixture.batch(POINTS_PER_FLUSH));
+    fixture.engine.flush().expect("a flush");
     let columns: Vec<ColumnId> = (0..columns).collect();
     assert_eq!(
-        opened.read_host("host_7", &columns)[0].len(),
-        POINTS_OF_FLUSH
+        fixture.read_host("host_7", &columns)[0].len(),
+        POINTS_PER_FLUSH
     );
     bencher
-        .counter(ItemsCount::new(POINTS_OF_FLUSH))
-        .bench(|| opened.read_host("host_7", &columns));
+        .counter(ItemsCount::new(POINTS_PER_FLUSH))
+        .bench(|| fixture.read_host("host_7", &columns));
 }

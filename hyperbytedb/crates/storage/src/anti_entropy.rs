@@ -6,7 +6,7 @@
 //! Replicas flush and compact independently, so their files differ even when their data is the same, and file checksums
 //! cannot be compared. Instead, each visible value is hashed with its series, field, timestamp and version. A digest is
 //! the count and the sum of these hashes. Addition ignores order and grouping, so a digest does not depend on how
-//! values are split into files, and the digest of a long time range (a `Cell`) is the sum of the digests of its hours.
+//! values are split into files, and the digest of a long time range (a `DigestCell`) is the sum of the digests of its hours.
 //!
 //! Digests cover only files. Points in memory are usually still being replicated and would show up as false
 //! differences, so their hours are reported as busy, and routine comparisons skip them.
@@ -23,13 +23,13 @@
 //! that corruption does not spread to other nodes.
 
 mod cells;
-mod kept;
 mod rows;
 mod spans;
+mod stored_digests;
 
-pub use cells::{Cell, DigestQuery};
-pub(crate) use cells::{busy_hours, cells, series_digests};
-pub(crate) use rows::{batch_of, visit_points, visit_rows};
+pub use cells::{DigestCell, DigestQuery};
+pub(crate) use cells::{busy_hours, digest_cells, series_digests};
+pub(crate) use rows::{chunk_to_batch, visit_points, visit_rows};
 
 use std::sync::Arc;
 
@@ -39,40 +39,43 @@ use crate::catalog::record::ColumnDef;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::quarantine;
-use crate::read::series_walk::{KeyTest, SeriesWalk, Walk};
-use crate::rows::retyped::Retyped;
+use crate::read::series_merge::{KeyFilter, SeriesMergeSpec, SeriesMerger};
+use crate::rows::retyped::MultiTypeFields;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
 /// The approximate number of rows that are read at once, and the bytes of memory they may take.
-pub(crate) const PORTION: (u64, u64) = (1 << 16, 16 << 20);
+pub(crate) const CHUNK_LIMITS: (u64, u64) = (1 << 16, 16 << 20);
 
 /// The nanoseconds from the beginning of the first hour to the end of the last.
-fn time_of(hours: (i64, i64)) -> (i64, i64) {
+fn hours_to_time_range(hours: (i64, i64)) -> (i64, i64) {
     let end = hours.1.saturating_add(1).saturating_mul(HOUR_NS);
     (hours.0.saturating_mul(HOUR_NS), end.saturating_sub(1))
 }
 
 /// The files of a measurement at one moment.
-pub(crate) struct Compared<'a> {
+pub(crate) struct TableSnapshot<'a> {
     state: &'a EngineState,
     table: &'a Table,
     files: Vec<Arc<FileHandle>>,
     columns: Vec<ColumnDef>,
     /// For exports. Nodes compare and exchange values as they were written.
-    retyped: Retyped,
+    retyped: MultiTypeFields,
     tombstones: Vec<Arc<DatabaseTombstone>>,
 }
 
-impl<'a> Compared<'a> {
+impl<'a> TableSnapshot<'a> {
     pub fn new(table: &'a Table, state: &'a EngineState) -> Self {
         let inner = table.read();
-        let concerns = |stone: &Arc<DatabaseTombstone>| {
+        let affects_any_file = |tombstone: &Arc<DatabaseTombstone>| {
             let mut files = inner.files.iter();
-            files.any(|file| stone.concerns_file(file))
+            files.any(|file| tombstone.applies_to_file(file))
         };
-        let stones = inner.tombstones.iter().map(|held| held.stone.clone());
+        let tombstones = inner
+            .tombstones
+            .iter()
+            .map(|entry| entry.definition.clone());
         let (columns, retyped) = inner.read_columns();
         Self {
             state,
@@ -80,7 +83,7 @@ impl<'a> Compared<'a> {
             files: inner.files.clone(),
             columns,
             retyped,
-            tombstones: stones.filter(concerns).collect(),
+            tombstones: tombstones.filter(affects_any_file).collect(),
         }
     }
 
@@ -89,18 +92,18 @@ impl<'a> Compared<'a> {
         &'w self,
         files: &'w [Arc<FileHandle>],
         time: (i64, i64),
-        wants: Option<KeyTest<'w>>,
-    ) -> Result<SeriesWalk<'w>> {
-        SeriesWalk::new(Walk {
+        key_filter: Option<KeyFilter<'w>>,
+    ) -> Result<SeriesMerger<'w>> {
+        SeriesMerger::new(SeriesMergeSpec {
             data: &self.state.data,
             files,
             runs: &[],
-            wants,
+            filter: key_filter,
             columns: &self.columns,
             tombstones: &self.tombstones,
             time,
-            rows_max: PORTION.0,
-            bytes_max: PORTION.1,
+            max_rows: CHUNK_LIMITS.0,
+            max_bytes: CHUNK_LIMITS.1,
         })
     }
 
@@ -112,7 +115,7 @@ impl<'a> Compared<'a> {
 
     /// The files that may have rows in a range of time.
     fn files_within(&self, time: (i64, i64)) -> Vec<Arc<FileHandle>> {
-        let meets = |file: &&Arc<FileHandle>| file.min_time <= time.1 && file.max_time >= time.0;
-        self.files.iter().filter(meets).cloned().collect()
+        let overlaps = |file: &&Arc<FileHandle>| file.min_time <= time.1 && file.max_time >= time.0;
+        self.files.iter().filter(overlaps).cloned().collect()
     }
 }

@@ -4,8 +4,8 @@ mod files;
 mod recover;
 mod restore;
 
-pub use crate::files::Summed;
-pub use recover::{Recovered, recover};
+pub use crate::files::ChecksumWriter;
+pub use recover::{RecoveryReport, recover};
 pub use restore::{catalog_id, restore, restore_from};
 
 use std::path::{Component, Path, PathBuf};
@@ -20,7 +20,7 @@ use crate::catalog::record::{ColumnDef, LastRun, TableName, Tombstone, User};
 use crate::clock::Version;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
-use crate::files::{FileHandle, LocalStore, first_damaged};
+use crate::files::{FileHandle, LocalStore, first_corrupt_offset};
 use crate::parquet::access::DataFiles;
 use crate::table::schema::Schema;
 
@@ -76,22 +76,22 @@ impl Manifest {
     ///
     /// # Errors
     /// Names both formats, or the path.
-    pub fn check(&self) -> Result<()> {
+    pub fn validate(&self) -> Result<()> {
         let is_inside = |file: &&FileEntry| {
             let mut parts = Path::new(&file.path).components();
             parts.all(|part| matches!(part, Component::Normal(_)))
         };
         if let Some(file) = self.files().find(|file| !is_inside(file)) {
-            return Err(StorageError::DamagedRecord {
-                what: "a backup".into(),
+            return Err(StorageError::CorruptRecord {
+                description: "a backup".into(),
                 message: format!("{:?} is not a valid data file path", file.path),
             });
         }
         match self.format <= MANIFEST_FORMAT_MIGRATION {
             true => Ok(()),
-            false => Err(StorageError::LaterFormat {
+            false => Err(StorageError::NewerFormat {
                 format: self.format.into(),
-                known: MANIFEST_FORMAT_MIGRATION.into(),
+                supported: MANIFEST_FORMAT_MIGRATION.into(),
             }),
         }
     }
@@ -107,7 +107,7 @@ pub struct Backup {
 impl Backup {
     /// The path of a file of the manifest.
     #[must_use]
-    pub fn place(&self, file: &FileEntry) -> PathBuf {
+    pub fn local_path(&self, file: &FileEntry) -> PathBuf {
         self.data.local_path(file)
     }
 
@@ -116,12 +116,12 @@ impl Backup {
     ///
     /// # Errors
     /// When the file cannot be fetched.
-    pub fn path(&self, file: &str) -> Result<Option<PathBuf>> {
+    pub fn fetch_file(&self, file: &str) -> Result<Option<PathBuf>> {
         let mut files = self.manifest.files();
-        let Some(file) = files.find(|own| own.path == file) else {
+        let Some(file) = files.find(|entry| entry.path == file) else {
             return Ok(None);
         };
-        self.data.bring(file)?;
+        self.data.ensure_local(file)?;
         Ok(Some(self.data.local_path(file)))
     }
 }
@@ -134,14 +134,14 @@ impl Engine {
     /// When there is no such database, or the memtables cannot be flushed.
     pub fn backup(&self, database: Option<&str>) -> Result<Backup> {
         self.flush()?;
-        self.files_now(database)
+        self.backup_without_flush(database)
     }
 
     /// As [`Engine::backup`], but without flushing: points in memory are left out.
     ///
     /// # Errors
     /// When there is no such database.
-    pub fn files_now(&self, database: Option<&str>) -> Result<Backup> {
+    pub fn backup_without_flush(&self, database: Option<&str>) -> Result<Backup> {
         let state = &self.state;
         let _positions = state.positions.lock();
         let schema = state.schema.read();
@@ -153,14 +153,14 @@ impl Engine {
             let inner = table.read();
             files.extend(inner.files.iter().cloned());
             ManifestTable {
-                name: table.stored.clone(),
+                name: table.stored_name.clone(),
                 columns: inner.recorded_columns(),
-                files: inner.files.iter().map(|file| entry_of(file)).collect(),
+                files: inner.files.iter().map(|file| current_entry(file)).collect(),
             }
         });
         let tables = tables.filter(|table| !table.files.is_empty()).collect();
-        let is_wanted = |name: &str| database.is_none_or(|wanted| wanted == name);
-        let databases = wanted_databases(&schema, is_wanted);
+        let is_selected = |name: &str| database.is_none_or(|selected| selected == name);
+        let databases = selected_databases(&schema, is_selected);
         let manifest = Manifest {
             format: if schema.migration.is_some() {
                 MANIFEST_FORMAT_MIGRATION
@@ -180,7 +180,7 @@ impl Engine {
             },
             tombstones: tombstones(&schema, &databases),
             databases,
-            last_runs: last_runs(&schema, is_wanted),
+            last_runs: last_runs(&schema, is_selected),
             tables,
         };
         Ok(Backup {
@@ -192,7 +192,7 @@ impl Engine {
 }
 
 /// The catalog's entry of a file as it is now.
-fn entry_of(file: &FileHandle) -> FileEntry {
+fn current_entry(file: &FileHandle) -> FileEntry {
     FileEntry {
         clean_seq: file.clean_seq(),
         ..FileEntry::clone(file)
@@ -209,29 +209,30 @@ fn migration(schema: &Schema, database: Option<&str>) -> Option<Migration> {
     Some(migration)
 }
 
-fn wanted_databases(schema: &Schema, is_wanted: impl Fn(&str) -> bool) -> Vec<Database> {
+fn selected_databases(schema: &Schema, is_selected: impl Fn(&str) -> bool) -> Vec<Database> {
     let databases = schema.databases.values();
-    let wanted = databases.filter(|database| is_wanted(&database.name));
-    wanted.cloned().collect()
+    let selected = databases.filter(|database| is_selected(&database.name));
+    selected.cloned().collect()
 }
 
 fn tombstones(schema: &Schema, databases: &[Database]) -> Vec<(String, Tombstone)> {
     let names = databases.iter().map(Database::stored_name);
-    let of_database = |name: &str| {
-        let stones = schema.tombstones(name).iter();
-        let stones = stones.map(|stone| (name.to_string(), stone.tombstone.clone()));
-        stones.collect::<Vec<_>>()
+    let database_tombstones = |name: &str| {
+        let tombstones = schema.tombstones(name).iter();
+        let tombstones =
+            tombstones.map(|tombstone| (name.to_string(), tombstone.tombstone.clone()));
+        tombstones.collect::<Vec<_>>()
     };
-    names.flat_map(of_database).collect()
+    names.flat_map(database_tombstones).collect()
 }
 
-fn last_runs(schema: &Schema, is_wanted: impl Fn(&str) -> bool) -> Vec<LastRun> {
+fn last_runs(schema: &Schema, is_selected: impl Fn(&str) -> bool) -> Vec<LastRun> {
     let runs = schema.last_runs.iter();
-    let runs = runs.filter(|((database, _), _)| is_wanted(database));
-    runs.map(|((database, name), at)| LastRun {
+    let runs = runs.filter(|((database, _), _)| is_selected(database));
+    runs.map(|((database, name), time)| LastRun {
         database: database.clone(),
         name: name.clone(),
-        at_ns: *at,
+        at_ns: *time,
     })
     .collect()
 }
@@ -241,22 +242,22 @@ fn last_runs(schema: &Schema, is_wanted: impl Fn(&str) -> bool) -> Vec<LastRun> 
 /// # Errors
 /// When the directory cannot be used.
 pub fn verify_copy(directory: &Path, file: &FileEntry) -> Result<Option<String>> {
-    let store = LocalStore::beside(directory)?;
-    let open = match store.open_file(&file.path) {
-        Ok(open) => open,
+    let store = LocalStore::open_read_only(directory)?;
+    let reader = match store.open_file(&file.path) {
+        Ok(reader) => reader,
         Err(error) => return Ok(Some(error.to_string())),
     };
-    let damage = match open.length() {
+    let corruption = match reader.length() {
         Ok(length) if length != file.bytes => {
             Some(format!("it has {length} bytes instead of {}", file.bytes))
         }
         Ok(_) if file.crc32c.is_empty() => None,
-        Ok(_) => match first_damaged(open.as_ref(), &file.crc32c) {
+        Ok(_) => match first_corrupt_offset(reader.as_ref(), &file.crc32c) {
             Ok(None) => None,
-            Ok(Some(at)) => Some(format!("checksum mismatch at byte {at}")),
+            Ok(Some(offset)) => Some(format!("checksum mismatch at byte {offset}")),
             Err(error) => Some(format!("cannot be read: {error}")),
         },
         Err(error) => Some(format!("cannot be read: {error}")),
     };
-    Ok(damage)
+    Ok(corruption)
 }

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::applied::{Applied, AppliedResult};
-use crate::catalog::commits::Commits;
+use crate::catalog::applied::{AppliedResult, LastApplied};
+use crate::catalog::commits::CommitCounter;
 use crate::catalog::database::Database;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::{ColumnDef, LastRun, TableName, Tombstone, User};
@@ -19,21 +19,21 @@ use crate::clock::Version;
 use crate::clock::trust::ClockRecord;
 use crate::error::{Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults};
-use crate::kv::{Kv, Purpose};
-use crate::wal::{LogWatermark, Wal, Watermarks};
+use crate::kv::{Kv, KvPurpose};
+use crate::wal::{Wal, WalWatermark, Watermarks};
 
 pub mod applied;
 mod backfills;
 pub mod change;
 mod commits;
 pub mod database;
+pub mod digests;
 pub mod file;
 pub mod migration;
 pub mod names;
 pub mod pin;
 pub mod record;
 pub mod snapshot;
-pub mod sums;
 mod transaction;
 mod upgrade;
 
@@ -82,7 +82,7 @@ pub(crate) const FORMAT_LATEST: u64 = FORMAT_MIGRATION;
 
 /// The position up to which the WAL is flushed, and the state of the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Position {
+pub struct FlushPosition {
     /// WAL entries up to this one are in files.
     pub flushed: u64,
     /// No version that was issued or observed was higher when this was written.
@@ -93,11 +93,12 @@ pub struct Position {
 
 /// The identity of this node's data towards other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Identity {
+pub struct CatalogIdentity {
     /// The id of this catalog.
     pub db_id: u64,
     /// The id of the WAL that belongs to it.
-    pub log_id: u64,
+    #[serde(rename = "log_id")]
+    pub wal_id: u64,
 }
 
 /// The record of a table.
@@ -108,14 +109,14 @@ pub struct TableRecord {
 
 /// The record of a file to be removed.
 #[derive(Debug, Serialize, Deserialize)]
-struct Garbage {
+struct GarbageRecord {
     id: u64,
 }
 
 /// The RocksDB database of the catalog.
 pub struct Catalog {
     kv: Kv,
-    commits: Mutex<Commits>,
+    commits: Mutex<CommitCounter>,
 }
 
 /// Reads a name and returns the bytes after it.
@@ -141,22 +142,22 @@ fn split_table_key(key: &[u8]) -> Option<(TableName, &[u8])> {
     Some((table, rest))
 }
 
-fn cut_off(what: &str) -> StorageError {
-    StorageError::DamagedRecord {
-        what: what.to_string(),
+fn truncated_key_error(description: &str) -> StorageError {
+    StorageError::CorruptRecord {
+        description: description.to_string(),
         message: "its key is truncated".to_string(),
     }
 }
 
-fn decode<T: DeserializeOwned>(what: &str, value: &[u8]) -> Result<T> {
-    serde_json::from_slice(value).map_err(|error| StorageError::DamagedRecord {
-        what: what.to_string(),
+fn decode<T: DeserializeOwned>(description: &str, value: &[u8]) -> Result<T> {
+    serde_json::from_slice(value).map_err(|error| StorageError::CorruptRecord {
+        description: description.to_string(),
         message: error.to_string(),
     })
 }
 
 /// Receives the contents of the catalog at startup.
-pub trait Visit {
+pub trait CatalogVisitor {
     /// # Errors
     /// An error stops the reading.
     fn table(&mut self, table: TableName, record: TableRecord) -> Result<()>;
@@ -178,11 +179,11 @@ impl Catalog {
     /// # Errors
     /// When the directory cannot be used.
     pub fn open(path: &Path, faults: Arc<dyn FaultInjector>) -> Result<Self> {
-        Self::of(Kv::open(path, Purpose::Metadata, faults)?)
+        Self::new(Kv::open(path, KvPurpose::Metadata, faults)?)
     }
 
-    fn of(kv: Kv) -> Result<Self> {
-        let commits = Mutex::new(Commits::of(&kv)?);
+    fn new(kv: Kv) -> Result<Self> {
+        let commits = Mutex::new(CommitCounter::load(&kv)?);
         Ok(Self { kv, commits })
     }
 
@@ -191,14 +192,18 @@ impl Catalog {
     /// # Errors
     /// When the directory cannot be used, or the catalog lacks transactions that the WAL knows of. Nothing on disk is
     /// changed then.
-    pub fn open_with(path: &Path, log: &Arc<Wal>, faults: Arc<dyn FaultInjector>) -> Result<Self> {
+    pub fn open_with_wal(
+        path: &Path,
+        wal: &Arc<Wal>,
+        faults: Arc<dyn FaultInjector>,
+    ) -> Result<Self> {
         // Opening the catalog for writing would discard everything after the corruption.
-        let is_whole = match Kv::open_read_only(path, Purpose::Metadata)? {
-            Some(kv) => Commits::of(&kv)?.compare(log, path)?,
+        let is_complete = match Kv::open_read_only(path, KvPurpose::Metadata)? {
+            Some(kv) => CommitCounter::load(&kv)?.check_against_wal(wal, path)?,
             None => false,
         };
         let catalog = Self::open(path, faults)?;
-        catalog.commits.lock().tell(log.clone(), is_whole);
+        catalog.commits.lock().attach_wal(wal.clone(), is_complete);
         Ok(catalog)
     }
 
@@ -207,28 +212,28 @@ impl Catalog {
     /// # Errors
     /// When no record can be read.
     pub fn repair(path: &Path) -> Result<Self> {
-        Kv::repair(path, Purpose::Metadata)?;
+        Kv::repair(path, KvPurpose::Metadata)?;
         Self::open(path, Arc::new(NoFaults))
     }
 
     /// Returns true if the WAL has confirmed that no transaction is missing.
     #[must_use]
-    pub fn is_whole(&self) -> bool {
-        self.commits.lock().is_whole()
+    pub fn is_complete(&self) -> bool {
+        self.commits.lock().is_complete()
     }
 
     /// Opens the catalog of an engine that may be running, for reading. `scratch` is a directory for temporary files.
     ///
     /// # Errors
     /// When there is no catalog, it cannot be read, or it has another format.
-    pub fn open_beside(path: &Path, scratch: &Path) -> Result<Self> {
-        let catalog = Self::of(Kv::open_beside(path, scratch, Purpose::Metadata)?)?;
+    pub fn open_read_only(path: &Path, scratch: &Path) -> Result<Self> {
+        let catalog = Self::new(Kv::open_secondary(path, scratch, KvPurpose::Metadata)?)?;
         match catalog.format()? {
             FORMAT_VERSION..=FORMAT_LATEST => Ok(catalog),
-            format if format < FORMAT_VERSION => Err(StorageError::EarlierFormat { format }),
-            format => Err(StorageError::LaterFormat {
+            format if format < FORMAT_VERSION => Err(StorageError::OlderFormat { format }),
+            format => Err(StorageError::NewerFormat {
                 format,
-                known: FORMAT_LATEST,
+                supported: FORMAT_LATEST,
             }),
         }
     }
@@ -257,10 +262,10 @@ impl Catalog {
         if changes.format > FORMAT_VERSION && changes.format > self.format()? {
             changes.batch.put([FORMAT], encode(&changes.format));
         }
-        let number = commits.next(changes.identity);
+        let number = commits.next_number(changes.identity);
         changes.batch.put([COMMITS], encode(&number));
         self.kv.write(changes.batch, true)?;
-        commits.done();
+        commits.record_commit();
         Ok(())
     }
 
@@ -274,9 +279,9 @@ impl Catalog {
 
     /// # Errors
     /// When the record cannot be read.
-    pub fn position(&self) -> Result<Position> {
+    pub fn position(&self) -> Result<FlushPosition> {
         match self.kv.get(&[POSITION])? {
-            None => Ok(Position::default()),
+            None => Ok(FlushPosition::default()),
             Some(value) => decode("the flushed position", &value),
         }
     }
@@ -285,7 +290,7 @@ impl Catalog {
     ///
     /// # Errors
     /// When the record cannot be read.
-    pub fn identity(&self) -> Result<Option<Identity>> {
+    pub fn identity(&self) -> Result<Option<CatalogIdentity>> {
         let record = self.kv.get(&[IDENTITY])?;
         record
             .map(|value| decode("the identity", &value))
@@ -300,7 +305,7 @@ impl Catalog {
         let Some(value) = self.kv.get(&[WATERMARKS])? else {
             return Ok(Watermarks::default());
         };
-        let list: Vec<LogWatermark> = decode("the watermarks", &value)?;
+        let list: Vec<WalWatermark> = decode("the watermarks", &value)?;
         Ok(list.into_iter().collect())
     }
 
@@ -324,10 +329,10 @@ impl Catalog {
     ///
     /// # Errors
     /// When a record cannot be read.
-    pub fn applied(&self) -> Result<(Applied, Vec<AppliedResult>)> {
+    pub fn applied(&self) -> Result<(LastApplied, Vec<AppliedResult>)> {
         let applied = match self.kv.get(&[APPLIED])? {
             Some(value) => decode("the applied change", &value)?,
-            None => Applied::default(),
+            None => LastApplied::default(),
         };
         let mut results = Vec::new();
         self.kv.scan_prefix(&[RESULT], |_, value| {
@@ -384,16 +389,16 @@ impl Catalog {
     /// # Errors
     /// When a record cannot be read.
     pub fn last_runs(&self) -> Result<Vec<LastRun>> {
-        let what = "a continuous query's last run";
+        let description = "a continuous query's last run";
         let mut runs = Vec::new();
         self.kv.scan_prefix(&[LAST_RUN], |key, value| {
             let names = split_name(&key[1..]);
             let names = names.and_then(|(database, rest)| Some((database, split_name(rest)?.0)));
-            let (database, name) = names.ok_or_else(|| cut_off(what))?;
+            let (database, name) = names.ok_or_else(|| truncated_key_error(description))?;
             runs.push(LastRun {
                 database: database.to_string(),
                 name: name.to_string(),
-                at_ns: decode(what, value)?,
+                at_ns: decode(description, value)?,
             });
             Ok(())
         })?;
@@ -404,26 +409,29 @@ impl Catalog {
     ///
     /// # Errors
     /// When a record cannot be read, or when the visitor fails.
-    pub fn visit(&self, visitor: &mut dyn Visit) -> Result<()> {
+    pub fn visit(&self, visitor: &mut dyn CatalogVisitor) -> Result<()> {
         for kind in [TABLE, SERIES, FILE] {
             self.kv.scan_prefix(&[kind], |key, value| {
-                let (table, rest) = split_table_key(key).ok_or_else(|| cut_off("a table"))?;
-                let what = table.measurement.clone();
+                let (table, rest) =
+                    split_table_key(key).ok_or_else(|| truncated_key_error("a table"))?;
+                let description = table.measurement.clone();
                 match kind {
-                    TABLE => visitor.table(table, decode(&what, value)?),
+                    TABLE => visitor.table(table, decode(&description, value)?),
                     SERIES => visitor.series(table, rest),
-                    _ => visitor.file(table, decode(&what, value)?),
+                    _ => visitor.file(table, decode(&description, value)?),
                 }
             })?;
         }
         self.kv.scan_prefix(&[TOMBSTONE], |key, value| {
-            let (database, _) = split_name(&key[1..]).ok_or_else(|| cut_off("a delete"))?;
+            let (database, _) =
+                split_name(&key[1..]).ok_or_else(|| truncated_key_error("a delete"))?;
             visitor.tombstone(database, decode("a delete", value)?)
         })?;
         self.kv.scan_prefix(&[GARBAGE], |key, value| {
-            let what = "a file to be removed";
-            let (path, _) = split_name(&key[1..]).ok_or_else(|| cut_off(what))?;
-            let garbage: Garbage = decode(what, value)?;
+            let description = "a file to be removed";
+            let (path, _) =
+                split_name(&key[1..]).ok_or_else(|| truncated_key_error(description))?;
+            let garbage: GarbageRecord = decode(description, value)?;
             visitor.garbage(FileEntry {
                 id: garbage.id,
                 path: path.to_string(),

@@ -72,14 +72,14 @@ pub trait MonotonicClock: Send + Sync {
 impl MonotonicClock for SystemClock {
     /// Includes the time in which the machine sleeps, as the wall clock does.
     fn now(&self) -> Instant {
-        static FIRST: OnceLock<(Instant, Duration)> = OnceLock::new();
-        let awake_and_asleep = || {
+        static ORIGIN: OnceLock<(Instant, Duration)> = OnceLock::new();
+        let boot_time = || {
             let time = clock_gettime(ClockId::Boottime);
             let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
             Duration::new(seconds, u32::try_from(time.tv_nsec).unwrap_or(0))
         };
-        let (first, then) = FIRST.get_or_init(|| (Instant::now(), awake_and_asleep()));
-        *first + awake_and_asleep().saturating_sub(*then)
+        let (origin, origin_boot_time) = ORIGIN.get_or_init(|| (Instant::now(), boot_time()));
+        *origin + boot_time().saturating_sub(*origin_boot_time)
     }
 }
 
@@ -92,8 +92,8 @@ impl WallClock for SystemClock {
     #[expect(clippy::disallowed_methods)]
     fn now_ns(&self) -> i64 {
         match SystemTime::now().duration_since(UNIX_EPOCH) {
-            Ok(since) => i64::try_from(since.as_nanos()).unwrap_or(i64::MAX),
-            Err(before) => -i64::try_from(before.duration().as_nanos()).unwrap_or(i64::MAX),
+            Ok(elapsed) => i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX),
+            Err(error) => -i64::try_from(error.duration().as_nanos()).unwrap_or(i64::MAX),
         }
     }
 }
@@ -104,17 +104,17 @@ pub struct HybridClock {
     last: AtomicU64,
     node: u64,
     wall: Arc<dyn WallClock>,
-    steady: Arc<dyn MonotonicClock>,
+    monotonic: Arc<dyn MonotonicClock>,
     /// The start of the monotonic clock.
-    began: Instant,
-    /// Nanoseconds that cluster time is ahead of the monotonic clock; [`ALONE`] without a cluster.
-    cluster_ns: AtomicI64,
+    started_at: Instant,
+    /// Nanoseconds that cluster time is ahead of the monotonic clock; [`NO_CLUSTER_TIME`] without a cluster.
+    cluster_offset_ns: AtomicI64,
     /// The maximum difference between the wall clock and cluster time, in nanoseconds.
-    bound_ns: AtomicI64,
+    max_skew_ns: AtomicI64,
 }
 
 /// Marks a node without cluster time, which uses its wall clock.
-const ALONE: i64 = i64::MIN;
+const NO_CLUSTER_TIME: i64 = i64::MIN;
 const NS_PER_MS: i64 = 1_000_000;
 
 fn millis(ns: i64) -> u64 {
@@ -124,44 +124,49 @@ fn millis(ns: i64) -> u64 {
 impl HybridClock {
     /// Creates the clock of the node `node`, of which the low 10 bits count.
     #[must_use]
-    pub fn new(node: u64, wall: Arc<dyn WallClock>, steady: Arc<dyn MonotonicClock>) -> Self {
+    pub fn new(node: u64, wall: Arc<dyn WallClock>, monotonic: Arc<dyn MonotonicClock>) -> Self {
         Self {
             last: AtomicU64::new(0),
             node: node & ((1 << NODE_BITS) - 1),
             wall,
-            began: steady.now(),
-            steady,
-            cluster_ns: AtomicI64::new(ALONE),
-            bound_ns: AtomicI64::new(0),
+            started_at: monotonic.now(),
+            monotonic,
+            cluster_offset_ns: AtomicI64::new(NO_CLUSTER_TIME),
+            max_skew_ns: AtomicI64::new(0),
         }
     }
 
     /// Sets cluster time, in nanoseconds since 1970, and the maximum skew of the wall clock from it, in milliseconds.
     /// Cluster time advances with the monotonic clock, so a jump of the wall clock is detected when the next version is
     /// issued, without waiting for the next cluster message.
-    pub fn set_cluster_time(&self, now_ns: i64, bound_ms: u64) {
-        let bound_ms = i64::try_from(bound_ms).unwrap_or(i64::MAX);
-        let bound_ns = bound_ms.saturating_mul(NS_PER_MS);
-        self.bound_ns.store(bound_ns, Ordering::Relaxed);
-        let ahead_ns = now_ns.saturating_sub(self.steady_ns()).max(ALONE + 1);
-        self.cluster_ns.store(ahead_ns, Ordering::Relaxed);
+    pub fn set_cluster_time(&self, now_ns: i64, max_skew_ms: u64) {
+        let max_skew_ms = i64::try_from(max_skew_ms).unwrap_or(i64::MAX);
+        let max_skew_ns = max_skew_ms.saturating_mul(NS_PER_MS);
+        self.max_skew_ns.store(max_skew_ns, Ordering::Relaxed);
+        let ahead_ns = now_ns
+            .saturating_sub(self.monotonic_ns())
+            .max(NO_CLUSTER_TIME + 1);
+        self.cluster_offset_ns.store(ahead_ns, Ordering::Relaxed);
     }
 
     /// As [`HybridClock::set_cluster_time`], before cluster time is known: starts with the time of the wall
     /// clock.
-    pub fn join_cluster(&self, bound_ms: u64) {
-        self.set_cluster_time(self.wall.now_ns(), bound_ms);
+    pub fn join_cluster(&self, max_skew_ms: u64) {
+        self.set_cluster_time(self.wall.now_ns(), max_skew_ms);
     }
 
-    fn steady_ns(&self) -> i64 {
-        let passed = self.steady.now().saturating_duration_since(self.began);
-        i64::try_from(passed.as_nanos()).unwrap_or(i64::MAX)
+    fn monotonic_ns(&self) -> i64 {
+        let elapsed = self
+            .monotonic
+            .now()
+            .saturating_duration_since(self.started_at);
+        i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX)
     }
 
     /// Cluster time in nanoseconds since 1970.
     fn cluster_now_ns(&self) -> Option<i64> {
-        let ahead_ns = self.cluster_ns.load(Ordering::Relaxed);
-        (ahead_ns != ALONE).then(|| self.steady_ns().saturating_add(ahead_ns))
+        let ahead_ns = self.cluster_offset_ns.load(Ordering::Relaxed);
+        (ahead_ns != NO_CLUSTER_TIME).then(|| self.monotonic_ns().saturating_add(ahead_ns))
     }
 
     /// The next version.
@@ -185,13 +190,14 @@ impl HybridClock {
 
     /// Milliseconds that the wall clock is ahead of cluster time, if the difference exceeds the bound.
     #[must_use]
-    pub fn wrong_by_ms(&self) -> Option<i64> {
+    pub fn excess_skew_ms(&self) -> Option<i64> {
         let ahead_ns = self.wall.now_ns().saturating_sub(self.cluster_now_ns()?);
-        self.is_wrong(ahead_ns).then_some(ahead_ns / NS_PER_MS)
+        self.exceeds_max_skew(ahead_ns)
+            .then_some(ahead_ns / NS_PER_MS)
     }
 
-    fn is_wrong(&self, ahead_ns: i64) -> bool {
-        ahead_ns.saturating_abs() > self.bound_ns.load(Ordering::Relaxed)
+    fn exceeds_max_skew(&self, ahead_ns: i64) -> bool {
+        ahead_ns.saturating_abs() > self.max_skew_ns.load(Ordering::Relaxed)
     }
 
     /// Makes all later versions higher than `seen`.
@@ -203,7 +209,7 @@ impl HybridClock {
     /// wrong clock must not advance all others. Returns false if `seen` exceeds the bound.
     pub fn observe_within_bound(&self, seen: Version) -> bool {
         let now_ns = self.cluster_now_ns().unwrap_or_else(|| self.wall.now_ns());
-        let latest_ms = millis(now_ns.saturating_add(self.bound_ns.load(Ordering::Relaxed)));
+        let latest_ms = millis(now_ns.saturating_add(self.max_skew_ns.load(Ordering::Relaxed)));
         if seen.millis() <= latest_ms {
             self.observe(seen);
             return true;
@@ -223,7 +229,9 @@ impl HybridClock {
     pub fn now_ns(&self) -> i64 {
         let wall_ns = self.wall.now_ns();
         match self.cluster_now_ns() {
-            Some(cluster_ns) if self.is_wrong(wall_ns.saturating_sub(cluster_ns)) => cluster_ns,
+            Some(cluster_ns) if self.exceeds_max_skew(wall_ns.saturating_sub(cluster_ns)) => {
+                cluster_ns
+            }
             _ => wall_ns,
         }
     }
@@ -234,28 +242,28 @@ mod tests {
     use super::*;
 
     /// Both clocks: the wall clock in nanoseconds since 1970, and the nanoseconds that have passed.
-    struct Hand {
-        shown: AtomicI64,
-        passed: AtomicU64,
-        began: Instant,
+    struct ManualClock {
+        wall_ns: AtomicI64,
+        elapsed_ms: AtomicU64,
+        started_at: Instant,
     }
 
-    impl Hand {
-        fn at_ms(shown_ms: i64) -> Arc<Self> {
+    impl ManualClock {
+        fn at_ms(wall_ms: i64) -> Arc<Self> {
             Arc::new(Self {
-                shown: AtomicI64::new(shown_ms * NS_PER_MS),
-                passed: AtomicU64::new(0),
-                began: Instant::now(),
+                wall_ns: AtomicI64::new(wall_ms * NS_PER_MS),
+                elapsed_ms: AtomicU64::new(0),
+                started_at: Instant::now(),
             })
         }
 
-        fn set_ms(&self, shown_ms: i64) {
-            self.shown.store(shown_ms * NS_PER_MS, Ordering::Relaxed);
+        fn set_ms(&self, wall_ms: i64) {
+            self.wall_ns.store(wall_ms * NS_PER_MS, Ordering::Relaxed);
         }
 
-        fn pass_ms(&self, ms: i64) {
-            self.shown.fetch_add(ms * NS_PER_MS, Ordering::Relaxed);
-            self.passed.fetch_add(ms as u64, Ordering::Relaxed);
+        fn advance_ms(&self, ms: i64) {
+            self.wall_ns.fetch_add(ms * NS_PER_MS, Ordering::Relaxed);
+            self.elapsed_ms.fetch_add(ms as u64, Ordering::Relaxed);
         }
 
         fn clock(self: &Arc<Self>, node: u64) -> HybridClock {
@@ -263,46 +271,46 @@ mod tests {
         }
     }
 
-    impl WallClock for Hand {
+    impl WallClock for ManualClock {
         fn now_ns(&self) -> i64 {
-            self.shown.load(Ordering::Relaxed)
+            self.wall_ns.load(Ordering::Relaxed)
         }
     }
 
-    impl MonotonicClock for Hand {
+    impl MonotonicClock for ManualClock {
         fn now(&self) -> Instant {
-            self.began + Duration::from_millis(self.passed.load(Ordering::Relaxed))
+            self.started_at + Duration::from_millis(self.elapsed_ms.load(Ordering::Relaxed))
         }
     }
 
-    fn of_ms(ms: u64) -> Version {
+    fn version_at_ms(ms: u64) -> Version {
         Version(ms << (NODE_BITS + COUNTER_BITS))
     }
 
     #[test]
-    fn versions_rise_when_the_wall_clock_stands_or_goes_back() {
-        let hand = Hand::at_ms(5_000);
-        let clock = hand.clock(3);
+    fn versions_increase_when_wall_clock_stalls_or_rewinds() {
+        let time_source = ManualClock::at_ms(5_000);
+        let clock = time_source.clock(3);
         let first = clock.next();
         let second = clock.next();
-        hand.set_ms(1_000);
+        time_source.set_ms(1_000);
         let third = clock.next();
         assert!(first < second && second < third);
         assert_eq!(first.millis(), 5_000);
     }
 
     #[test]
-    fn an_observed_version_is_passed() {
-        let clock = Hand::at_ms(0).clock(1);
-        let far = Version(u64::MAX >> 8);
-        clock.observe(far);
-        assert!(clock.next() > far);
+    fn next_version_exceeds_observed_version() {
+        let clock = ManualClock::at_ms(0).clock(1);
+        let far_future = Version(u64::MAX >> 8);
+        clock.observe(far_future);
+        assert!(clock.next() > far_future);
     }
 
     #[test]
-    fn a_wall_clock_beyond_the_bound_is_replaced_by_the_clusters_time() {
+    fn skewed_wall_clock_is_replaced_by_cluster_time() {
         let now_ms = |cluster_ms: i64| {
-            let clock = Hand::at_ms(1_000_000).clock(1);
+            let clock = ManualClock::at_ms(1_000_000).clock(1);
             clock.set_cluster_time(cluster_ms * NS_PER_MS, 10_000);
             clock.next().millis()
         };
@@ -315,47 +323,47 @@ mod tests {
         assert_eq!(now_ms(995_000), 1_000_000);
         assert_eq!(now_ms(1_300_000), 1_300_000);
         assert_eq!(now_ms(700_000), 700_000);
-        let clock = Hand::at_ms(1_000_000).clock(1);
+        let clock = ManualClock::at_ms(1_000_000).clock(1);
         clock.set_cluster_time(1_002_000 * NS_PER_MS, 10_000);
-        assert!(clock.observe_within_bound(of_ms(1_011_000)));
+        assert!(clock.observe_within_bound(version_at_ms(1_011_000)));
         assert_eq!(clock.next().millis(), 1_011_000);
-        assert!(!clock.observe_within_bound(of_ms(9_000_000)));
+        assert!(!clock.observe_within_bound(version_at_ms(9_000_000)));
         assert_eq!(clock.next().millis(), 1_012_000);
     }
 
     #[test]
-    fn a_wall_clock_that_jumps_in_a_cluster_moves_no_version() {
+    fn wall_clock_jump_in_cluster_does_not_affect_versions() {
         for jump_ms in [3_600_000, -3_600_000] {
-            let hand = Hand::at_ms(10_000_000);
-            let clock = hand.clock(1);
+            let time_source = ManualClock::at_ms(10_000_000);
+            let clock = time_source.clock(1);
             clock.join_cluster(10_000);
-            hand.pass_ms(1_000);
-            hand.set_ms(10_001_000 + jump_ms);
+            time_source.advance_ms(1_000);
+            time_source.set_ms(10_001_000 + jump_ms);
             assert_eq!(clock.next().millis(), 10_001_000, "{jump_ms}");
-            assert_eq!(clock.wrong_by_ms(), Some(jump_ms));
-            hand.pass_ms(60_000);
+            assert_eq!(clock.excess_skew_ms(), Some(jump_ms));
+            time_source.advance_ms(60_000);
             assert_eq!(clock.next().millis(), 10_061_000, "{jump_ms}");
             // Once it is set right, the wall clock counts again.
-            hand.set_ms(10_061_500);
+            time_source.set_ms(10_061_500);
             assert_eq!(clock.next().millis(), 10_061_500);
-            assert_eq!(clock.wrong_by_ms(), None);
+            assert_eq!(clock.excess_skew_ms(), None);
         }
     }
 
     #[test]
-    fn a_wrong_wall_clock_is_told_of_beyond_the_bound() {
-        let clock = Hand::at_ms(5_000).clock(1);
-        assert_eq!(clock.wrong_by_ms(), None, "no cluster time is set");
+    fn skew_is_reported_only_beyond_bound() {
+        let clock = ManualClock::at_ms(5_000).clock(1);
+        assert_eq!(clock.excess_skew_ms(), None, "no cluster time is set");
         clock.set_cluster_time(4_100 * NS_PER_MS, 1_000);
-        assert_eq!(clock.wrong_by_ms(), None);
+        assert_eq!(clock.excess_skew_ms(), None);
         clock.set_cluster_time(3_999 * NS_PER_MS, 1_000);
-        assert_eq!(clock.wrong_by_ms(), Some(1_001));
+        assert_eq!(clock.excess_skew_ms(), Some(1_001));
     }
 
     #[test]
-    fn two_nodes_never_give_the_same_version() {
-        let hand = Hand::at_ms(7);
-        let (a, b) = (hand.clock(1), hand.clock(2));
+    fn two_nodes_never_issue_same_version() {
+        let time_source = ManualClock::at_ms(7);
+        let (a, b) = (time_source.clock(1), time_source.clock(2));
         assert_ne!(a.next(), b.next());
     }
 }

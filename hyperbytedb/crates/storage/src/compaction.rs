@@ -8,29 +8,29 @@
 //! the memtables are nearly full; an urgent compaction pauses for no longer than it has worked. It takes the
 //! `positions` lock, and so blocks writes, only for its catalog transaction.
 
-mod clean;
-mod merge;
 mod picker;
+mod purge_deleted;
+mod rewrite;
 mod throttle;
 pub(crate) mod worker;
 
-pub(crate) use worker::settle_all;
+pub(crate) use worker::compact_fully;
 
 /// The conditions for compaction, and its memory limit.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Limits {
+pub(crate) struct CompactionLimits {
     /// The minimum number of files of similar size that are compacted together.
-    pub files_min: usize,
+    pub min_files: usize,
     /// The approximate size of the largest file that compaction writes, in bytes.
     pub target_bytes: u64,
     /// Milliseconds without a write after which all files of a slot are compacted.
-    pub rest_ms: u64,
+    pub idle_ms: u64,
     /// The maximum number of series in all files that are open at once. A series counts once for each file.
-    pub series_max: u64,
+    pub max_series: u64,
     /// The length of the narrowest slot in nanoseconds.
     pub partition_ns: i64,
     /// The length of the widest slot that compaction makes of narrower ones, in nanoseconds.
-    pub span_max_ns: i64,
+    pub max_span_ns: i64,
     /// Compacts everything within its slot at once, without waiting for any condition, and widens no slot.
-    pub settle: bool,
+    pub is_forced: bool,
 }

@@ -35,7 +35,7 @@ impl Default for FileLayout {
 
 /// The moment at which an accepted write is durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Sync {
+pub enum SyncPolicy {
     /// Before it is acknowledged; waiting writes share one fsync.
     Always,
     /// With an fsync at this interval: a power loss may take the writes since the last one. A crash of the process
@@ -47,7 +47,7 @@ pub enum Sync {
 
 /// The WAL entries that a node of a cluster keeps for the other nodes.
 #[derive(Debug, Clone, Copy)]
-pub struct FeedConfig {
+pub struct ReplicationConfig {
     /// The maximum size on disk of WAL entries that other nodes have not acknowledged, in bytes. Beyond it the oldest
     /// entries are dropped.
     pub retain_bytes_max: u64,
@@ -59,7 +59,7 @@ pub struct FeedConfig {
     pub clock_bound_ms: u64,
 }
 
-impl Default for FeedConfig {
+impl Default for ReplicationConfig {
     fn default() -> Self {
         Self {
             retain_bytes_max: 4096 << 20,
@@ -82,7 +82,7 @@ pub struct CompactionConfig {
     /// The approximate size of the largest file that compaction writes, in bytes.
     pub target_bytes: u64,
     /// The time after the last write to a partition until all its files are compacted.
-    pub rest: Duration,
+    pub idle_time: Duration,
     /// The approximate memory that compaction may take, in bytes.
     pub memory_bytes_max: usize,
     /// The maximum number of simultaneous compactions, each of a different table.
@@ -94,7 +94,7 @@ pub struct CompactionConfig {
 impl CompactionConfig {
     /// The memory of each of the compactions that may run at once, in bytes.
     #[must_use]
-    pub fn memory_of_one(&self) -> usize {
+    pub fn memory_per_compaction(&self) -> usize {
         self.memory_bytes_max / self.threads_max.max(1)
     }
 }
@@ -106,7 +106,7 @@ impl Default for CompactionConfig {
             interval: Duration::from_secs(300),
             files_min: 4,
             target_bytes: 256 << 20,
-            rest: Duration::from_secs(3600),
+            idle_time: Duration::from_secs(3600),
             memory_bytes_max: 128 << 20,
             threads_max: 1,
             bytes_per_second_max: 0,
@@ -140,7 +140,7 @@ pub struct EngineConfig {
     pub meta_dir: PathBuf,
     /// The node id that is part of versions.
     pub node_id: u64,
-    pub sync: Sync,
+    pub sync: SyncPolicy,
     /// Bytes of unflushed points at which writers wait, and are then rejected.
     pub cache_bytes_max: usize,
     /// Bytes of unflushed points at which a flush begins.
@@ -151,13 +151,13 @@ pub struct EngineConfig {
     /// Age of the oldest unflushed point at which a flush begins.
     pub flush_age: Duration,
     /// The time that a write waits for a flush before it is rejected.
-    pub write_wait: Duration,
+    pub write_timeout: Duration,
     /// The time that a delete waits for the index to drop series without points. After it, the delete returns and the
     /// index catches up later.
-    pub delete_wait: Duration,
+    pub delete_timeout: Duration,
     pub layout: FileLayout,
     /// Set on a node of a cluster.
-    pub feed: Option<FeedConfig>,
+    pub replication: Option<ReplicationConfig>,
     pub compaction: CompactionConfig,
     pub retention: RetentionConfig,
     /// The maximum number of measurements in a database, over all its policies; 0 = no limit.
@@ -174,9 +174,9 @@ pub struct EngineConfig {
     /// limit.
     pub disk_free_bytes_min: u64,
     /// The size of the cache of parsed file footers, in bytes.
-    pub footer_bytes_max: usize,
+    pub footer_cache_bytes: usize,
     /// The size of the cache of pages that queries have read, in bytes.
-    pub page_bytes_max: usize,
+    pub page_cache_bytes: usize,
 }
 
 impl EngineConfig {
@@ -188,15 +188,15 @@ impl EngineConfig {
             wal_dir: directory.join("wal"),
             meta_dir: directory.join("meta"),
             node_id: 1,
-            sync: Sync::Always,
+            sync: SyncPolicy::Always,
             cache_bytes_max: 512 << 20,
             flush_bytes: 64 << 20,
             flush_rows: 1 << 17,
             flush_age: Duration::from_secs(600),
-            write_wait: Duration::from_secs(5),
-            delete_wait: Duration::from_secs(60),
+            write_timeout: Duration::from_secs(5),
+            delete_timeout: Duration::from_secs(60),
             layout: FileLayout::default(),
-            feed: None,
+            replication: None,
             compaction: CompactionConfig::default(),
             retention: RetentionConfig::default(),
             measurements_max: 0,
@@ -205,8 +205,8 @@ impl EngineConfig {
             string_bytes_max: 0,
             widen_integers: false,
             disk_free_bytes_min: 0,
-            footer_bytes_max: 256 << 20,
-            page_bytes_max: 64 << 20,
+            footer_cache_bytes: 256 << 20,
+            page_cache_bytes: 64 << 20,
         }
     }
 }

@@ -7,7 +7,7 @@ pub(crate) mod continuous_query;
 pub(crate) mod database;
 pub(crate) mod delete;
 pub(crate) mod field;
-pub(crate) mod forget;
+pub(crate) mod index_cleanup;
 pub(crate) mod measurement;
 pub(crate) mod migration;
 pub(crate) mod policy;
@@ -19,10 +19,10 @@ pub(crate) mod user;
 use std::sync::Arc;
 
 use crate::catalog::CatalogTransaction;
-use crate::catalog::applied::{Applied, AppliedResult};
-use crate::catalog::change::Change;
+use crate::catalog::applied::{AppliedResult, LastApplied};
+use crate::catalog::change::SchemaChange;
 use crate::catalog::database::Database;
-use crate::catalog::migration::{Author, Migration};
+use crate::catalog::migration::{ChangeAuthor, Migration};
 use crate::catalog::pin::DatabasePin;
 use crate::clock::Version;
 use crate::error::Result;
@@ -31,18 +31,18 @@ use crate::table::Table;
 
 /// The origin of a change: this node alone, or the cluster.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Order<'a> {
+pub(crate) struct ChangeContext<'a> {
     /// The version of the change; if absent, the node's next one.
     pub version: Option<Version>,
     /// The Raft log entry, and its result.
-    pub entry: Option<(&'a Applied, &'a AppliedResult)>,
+    pub entry: Option<(&'a LastApplied, &'a AppliedResult)>,
     /// The change is rejected unless these names still denote the same databases.
     pub pins: &'a [DatabasePin],
     /// The change, for the record of an open migration.
-    pub change: Option<(&'a Change, Author)>,
+    pub change: Option<(&'a SchemaChange, ChangeAuthor)>,
 }
 
-impl Order<'_> {
+impl ChangeContext<'_> {
     /// Commits the changes together with the record of the entry. Runs under the lock of the positions, so no write
     /// gets the new schema index before the schema is in place.
     pub fn commit(&self, state: &EngineState, mut changes: CatalogTransaction) -> Result<()> {
@@ -72,32 +72,36 @@ impl Order<'_> {
     fn migration_after(&self, state: &EngineState) -> Result<Option<Migration>> {
         let schema = state.schema.read();
         match (self.change, schema.open_migration()) {
-            (Some((change, author)), Ok(migration)) => migration.after(change, author),
-            (Some((_, Author::Migration { .. })), Err(error)) => Err(error),
+            (Some((change, author)), Ok(migration)) => migration.after_change(change, author),
+            (Some((_, ChangeAuthor::Migration { .. })), Err(error)) => Err(error),
             _ => Ok(None),
         }
     }
 }
 
-pub(crate) fn save(state: &EngineState, order: &Order<'_>, database: Database) -> Result<()> {
-    save_with(state, order, database, CatalogTransaction::default())
+pub(crate) fn save(
+    state: &EngineState,
+    context: &ChangeContext<'_>,
+    database: Database,
+) -> Result<()> {
+    save_with(state, context, database, CatalogTransaction::default())
 }
 
 /// Saves a database together with other changes.
 fn save_with(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     database: Database,
     mut changes: CatalogTransaction,
 ) -> Result<()> {
     changes.update_database(&database);
-    order.commit(state, changes)?;
+    context.commit(state, changes)?;
     state.schema.write().set_database(database);
     Ok(())
 }
 
 /// Marks the files of dropped tables for removal.
-fn remove_files(changes: &mut CatalogTransaction, tables: &[Arc<Table>]) {
+fn mark_files_as_garbage(changes: &mut CatalogTransaction, tables: &[Arc<Table>]) {
     for table in tables {
         for file in &table.read().files {
             changes.garbage(file);
@@ -106,10 +110,10 @@ fn remove_files(changes: &mut CatalogTransaction, tables: &[Arc<Table>]) {
 }
 
 /// Forgets the points of tables that are no longer in the schema and the catalog.
-fn discard(state: &EngineState, tables: &[Arc<Table>]) {
+fn discard_tables(state: &EngineState, tables: &[Arc<Table>]) {
     for table in tables {
         let mut inner = table.write();
-        state.count_bytes(inner.unflushed_bytes(), 0);
+        state.adjust_unflushed_bytes(inner.unflushed_bytes(), 0);
         inner.memtable.take();
         inner.frozen.clear();
         let files = std::mem::take(&mut inner.files);

@@ -2,7 +2,7 @@
 
 pub mod cache;
 
-pub use crate::catalog::sums::Digest;
+pub use crate::catalog::digests::Digest;
 
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
@@ -17,7 +17,7 @@ use crate::rows::{Column, Rows};
 use crate::series::SeriesId;
 
 /// The first and the last hour in which a file has rows.
-pub fn hours_of(file: &FileEntry) -> (i64, i64) {
+pub fn hour_range(file: &FileEntry) -> (i64, i64) {
     (
         file.min_time.div_euclid(HOUR_NS),
         file.max_time.div_euclid(HOUR_NS),
@@ -25,12 +25,12 @@ pub fn hours_of(file: &FileEntry) -> (i64, i64) {
 }
 
 /// Identifies a series across nodes, where its number has no meaning.
-pub fn hash_of_series(key: &[u8]) -> u64 {
+pub fn series_hash(key: &[u8]) -> u64 {
     XxHash3_64::oneshot(key)
 }
 
 /// Identifies a field of one type across nodes.
-pub fn hash_of_field(column: &ColumnDef) -> u64 {
+pub fn field_hash(column: &ColumnDef) -> u64 {
     let mut name = column.name.clone().into_bytes();
     name.extend([0, column.field_type as u8]);
     XxHash3_64::oneshot(&name)
@@ -38,14 +38,14 @@ pub fn hash_of_field(column: &ColumnDef) -> u64 {
 
 /// Calls `visit` with the digests of rows, each for one series and hour. `series` and `fields` are the hashes by
 /// series and column number.
-pub fn visit_sums(
+pub fn visit_hourly_digests(
     rows: &Rows,
     series: &[u64],
     fields: &[u64],
-    hand_on: &mut dyn FnMut(SeriesId, i64, Digest),
+    visit: &mut dyn FnMut(SeriesId, i64, Digest),
 ) {
     for column in &rows.columns {
-        let (bits, field) = (bits_of(column), fields[column.id as usize]);
+        let (bits, field) = (value_bits(column), fields[column.id as usize]);
         for (id, range) in rows.by_series() {
             let (mut hour, mut digest) = (i64::MIN, Digest::default());
             for row in range {
@@ -53,12 +53,12 @@ pub fn visit_sums(
                     continue;
                 }
                 let time = rows.times[row];
-                let own = time.div_euclid(HOUR_NS);
-                if own != hour {
+                let row_hour = time.div_euclid(HOUR_NS);
+                if row_hour != hour {
                     if digest.values > 0 {
-                        hand_on(id, hour, digest);
+                        visit(id, hour, digest);
                     }
-                    (hour, digest) = (own, Digest::default());
+                    (hour, digest) = (row_hour, Digest::default());
                 }
                 let version = rows.value_version(column, row).0;
                 let parts = [
@@ -74,7 +74,7 @@ pub fn visit_sums(
                 });
             }
             if digest.values > 0 {
-                hand_on(id, hour, digest);
+                visit(id, hour, digest);
             }
         }
     }
@@ -82,14 +82,14 @@ pub fn visit_sums(
 
 fn hash(parts: [u64; 5]) -> u128 {
     let mut bytes = [0; 40];
-    for (place, part) in bytes.chunks_exact_mut(8).zip(parts) {
-        place.copy_from_slice(&part.to_le_bytes());
+    for (slot, part) in bytes.chunks_exact_mut(8).zip(parts) {
+        slot.copy_from_slice(&part.to_le_bytes());
     }
     XxHash3_128::oneshot(&bytes)
 }
 
 /// The values of a column as 64 bits each; a text is hashed.
-fn bits_of(column: &Column) -> Vec<u64> {
+fn value_bits(column: &Column) -> Vec<u64> {
     let values = &column.values;
     match values.data_type() {
         DataType::Float64 => {

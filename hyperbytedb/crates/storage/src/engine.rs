@@ -1,8 +1,7 @@
 //! The public interface of the storage engine.
 
 mod anti_entropy;
-mod damaged_log;
-mod feed;
+mod corrupt_wal;
 mod listing;
 mod local_files;
 mod migration;
@@ -11,13 +10,14 @@ mod replicate;
 mod schema_changes;
 mod status;
 mod usage;
+mod wal_stream;
 mod write;
 
-pub use anti_entropy::ComparedTable;
-pub use feed::{FeedPosition, OwnEntries};
-pub use listing::{Day, FileList};
-pub use replicate::{ReplicateRequest, Replicated};
-pub use status::{Contents, EngineStatus};
+pub use anti_entropy::AntiEntropyTable;
+pub use listing::{DayFingerprint, FileList};
+pub use replicate::{ReplicateRequest, ReplicateResult};
+pub use status::{ContentStats, EngineStatus};
+pub use wal_stream::{LocalEntries, ReplicationPosition};
 pub use write::{WriteOptions, WriteRequest};
 
 use std::sync::Arc;
@@ -31,49 +31,50 @@ use tokio::sync::watch;
 use crate::catalog::applied::AppliedState;
 use crate::catalog::database::Policy;
 use crate::catalog::record::TableName;
-use crate::catalog::{Catalog, Identity};
+use crate::catalog::{Catalog, CatalogIdentity};
 use crate::clock::{HybridClock, MonotonicClock, SystemClock, WallClock};
-use crate::compaction::settle_all;
-use crate::compaction::worker::{compaction_loop, merge_some};
+use crate::compaction::compact_fully;
+use crate::compaction::worker::{compaction_loop, run_due_compactions};
 use crate::config::EngineConfig;
-use crate::ddl::delete::settle_loop;
-use crate::disk::{DiskFull, Disks};
-use crate::engine::replicate::Origins;
+use crate::ddl::delete::delete_cleanup_loop;
+use crate::disk::{DiskFull, DiskMonitor};
+use crate::engine::replicate::OriginLocks;
 use crate::error::Result;
 use crate::faults::{FaultInjector, NoFaults};
-use crate::files::{LocalStore, Purge, PurgeQueue, Remote};
+use crate::files::{LocalStore, PurgeMessage, PurgeQueue, RemoteStore};
 use crate::flush::flush_all;
 use crate::flush::merger::merge_loop;
 use crate::flush::worker::flush_loop;
-use crate::metrics::Work;
+use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
 use crate::purge::purge_loop;
 use crate::read::view::ReadView;
-use crate::retention::{Gone, expire, worker::retention_loop};
+use crate::retention::{RemovalScope, expire, worker::retention_loop};
 use crate::scrub::scrub_loop;
 use crate::state::{
-    Compaction, Deletes, EngineState, Flush, Inventory, Positions, Replication, Retention,
+    CompactionState, DeleteQueue, EngineState, FileInventory, FlushState, Positions,
+    ReplicationState, RetentionState,
 };
 use crate::table::Table;
 use crate::table::schema::Schema;
 use crate::table::series_bounds::SeriesBounds;
 use crate::wal::Wal;
-use crate::worker::{PanickedWorkers, Signal, Worker};
-use crate::write::group_commit::{Commit, write_loop};
+use crate::worker::{PanickedWorkers, Worker, WorkerSignal};
+use crate::write::group_commit::{CommitRequest, write_loop};
 
 /// The number of writes that may wait for the WAL.
-pub(crate) const COMMIT_QUEUE: usize = 1024;
+pub(crate) const COMMIT_QUEUE_CAPACITY: usize = 1024;
 /// The number of tables that may wait for a merge of their runs.
-const MERGE_QUEUE: usize = 1024;
+const MERGE_QUEUE_CAPACITY: usize = 1024;
 
 /// The maximum wait for deletes that leave very many series without points.
-const DELETES_WAIT: Duration = Duration::from_secs(60);
+const DELETE_CLEANUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The storage engine. Dropping it stops its threads; acknowledged writes are in the WAL.
 pub struct Engine {
     pub(crate) state: Arc<EngineState>,
-    commits: Option<Sender<Commit>>,
-    origins: Origins,
+    commits: Option<Sender<CommitRequest>>,
+    origins: OriginLocks,
     workers: Vec<Worker>,
     panicked: PanickedWorkers,
 }
@@ -84,7 +85,7 @@ pub struct Environment {
     pub monotonic: Arc<dyn MonotonicClock>,
     pub faults: Arc<dyn FaultInjector>,
     /// The store of files that are no longer on this disk; `None` if the disk keeps all files.
-    pub remote: Option<Arc<dyn Remote>>,
+    pub remote: Option<Arc<dyn RemoteStore>>,
 }
 
 impl Default for Environment {
@@ -112,39 +113,41 @@ impl Engine {
     /// # Errors
     /// As [`Engine::open`].
     pub fn open_with(config: EngineConfig, environment: Environment) -> Result<Self> {
-        let (merges, merge_queue) = bounded(MERGE_QUEUE);
-        let (commits, commit_queue) = bounded(COMMIT_QUEUE);
+        let (merges, merge_queue) = bounded(MERGE_QUEUE_CAPACITY);
+        let (commits, commit_queue) = bounded(COMMIT_QUEUE_CAPACITY);
         let (purge, purge_queue) = unbounded();
         let (deletes, delete_queue) = unbounded();
-        let deletes = Deletes::new(deletes);
-        let state = Arc::new(state_of(config, environment, (merges, purge, deletes))?);
+        let deletes = DeleteQueue::new(deletes);
+        let state = Arc::new(build_state(config, environment, (merges, purge, deletes))?);
         recovery::recover(&state)?;
         let panicked = PanickedWorkers::default();
         let mut engine = Self {
             state,
             commits: Some(commits),
-            origins: Origins::default(),
+            origins: OriginLocks::default(),
             workers: Vec::new(),
             panicked,
         };
-        engine.start("memtable-merge", move |state| {
+        engine.start_worker("memtable-merge", move |state| {
             merge_loop(state, &merge_queue)
         })?;
-        engine.start("wal-writer", move |state| write_loop(state, &commit_queue))?;
-        engine.start("flush", flush_loop)?;
-        engine.start("deletes", move |state| settle_loop(state, &delete_queue))?;
+        engine.start_worker("wal-writer", move |state| write_loop(state, &commit_queue))?;
+        engine.start_worker("flush", flush_loop)?;
+        engine.start_worker("deletes", move |state| {
+            delete_cleanup_loop(state, &delete_queue)
+        })?;
         if engine.state.config.compaction.enabled {
             for _ in 0..engine.state.config.compaction.threads_max {
-                engine.start("compaction", compaction_loop)?;
+                engine.start_worker("compaction", compaction_loop)?;
             }
         }
-        engine.start("retention", retention_loop)?;
-        engine.start("scrub", scrub_loop)?;
-        engine.start("file-purger", move |state| purge_loop(state, &purge_queue))?;
+        engine.start_worker("retention", retention_loop)?;
+        engine.start_worker("scrub", scrub_loop)?;
+        engine.start_worker("file-purger", move |state| purge_loop(state, &purge_queue))?;
         Ok(engine)
     }
 
-    fn start(
+    fn start_worker(
         &mut self,
         name: &'static str,
         run: impl FnOnce(&EngineState) + Send + 'static,
@@ -169,16 +172,16 @@ impl Engine {
     /// Continuous queries see all points that are still on disk, since an interval may begin with points that have just
     /// expired for other readers.
     #[must_use]
-    pub fn kept_since(&self, policy: &Policy) -> i64 {
+    pub fn retained_since(&self, policy: &Policy) -> i64 {
         let now_ns = self.state.clock.now_ns();
-        policy.kept_since(now_ns, self.state.config.layout.partition_ns)
+        policy.retained_since(now_ns, self.state.config.layout.partition_ns)
     }
 
     /// As [`Engine::read_view`], but includes expired points that are still on disk.
     ///
     /// # Errors
     /// As [`Engine::read_view`].
-    pub fn read_view_of_kept(
+    pub fn read_view_with_expired(
         &self,
         name: &TableName,
         time: (i64, i64),
@@ -193,7 +196,7 @@ impl Engine {
         &self,
         name: &TableName,
         time: (i64, i64),
-        since: impl FnOnce(&Policy) -> i64,
+        earliest_time: impl FnOnce(&Policy) -> i64,
     ) -> Result<Option<ReadView>> {
         let (table, policy) = {
             let schema = self.state.schema.read();
@@ -206,14 +209,14 @@ impl Engine {
         let Some(table) = table else {
             return Ok(None);
         };
-        let from = time.0.max(since(&policy));
+        let from = time.0.max(earliest_time(&policy));
         let data = self.state.data.clone();
         Ok(Some(ReadView::new(table, (from, time.1), data)))
     }
 
-    /// Calls `look` with the schema.
-    pub fn with_schema<T>(&self, look: impl FnOnce(&Schema) -> T) -> T {
-        look(&self.state.schema.read())
+    /// Calls `read` with the schema.
+    pub fn with_schema<T>(&self, read: impl FnOnce(&Schema) -> T) -> T {
+        read(&self.state.schema.read())
     }
 
     /// Flushes everything in memory and truncates the WAL.
@@ -233,23 +236,23 @@ impl Engine {
     /// When a file is corrupt, or one or the catalog cannot be written; nothing is lost
     /// then.
     pub fn compact(&self, database: Option<&str>) -> Result<()> {
-        self.compact_some(|table| database.is_none_or(|name| name == table.name().database))
+        self.compact_tables(|table| database.is_none_or(|name| name == table.name().database))
     }
 
-    /// As [`Engine::compact`], for the measurements that `wanted` selects.
+    /// As [`Engine::compact`], for the measurements that `is_selected` selects.
     ///
     /// # Errors
     /// As [`Engine::compact`].
-    pub fn compact_some(&self, wanted: impl Fn(&Table) -> bool) -> Result<()> {
+    pub fn compact_tables(&self, is_selected: impl Fn(&Table) -> bool) -> Result<()> {
         // Removals free space, so they come before compactions, which need some.
-        expire(&self.state, Gone::Deleted).1?;
-        settle_all(&self.state, wanted)
+        expire(&self.state, RemovalScope::Deleted).1?;
+        compact_fully(&self.state, is_selected)
     }
 
     /// Runs the compactions that are due, as the engine does by itself while compaction is enabled. Returns false if
     /// none is due.
-    pub fn merge_due(&self) -> bool {
-        merge_some(&self.state)
+    pub fn run_due_compactions(&self) -> bool {
+        run_due_compactions(&self.state)
     }
 
     /// Removes files whose points are all expired or deleted, as the engine does by itself, and forgets series that
@@ -258,25 +261,25 @@ impl Engine {
     /// # Errors
     /// When a file is corrupt or the catalog cannot be written.
     pub fn expire(&self) -> Result<()> {
-        expire(&self.state, Gone::DeletedOrExpired).1
+        expire(&self.state, RemovalScope::DeletedOrExpired).1
     }
 
     /// Returns true if the wall clock is so far ahead of the expected time that the engine removes no expired points
     /// from disk.
     #[must_use]
-    pub fn doubts_clock(&self) -> bool {
+    pub fn is_clock_suspect(&self) -> bool {
         self.state.retention.is_suspended()
     }
 
     /// Accepts the current time of the wall clock as right.
     pub fn confirm_clock(&self) {
         self.state.confirm_clock();
-        self.state.retention.signal.call();
+        self.state.retention.signal.notify();
     }
 
-    /// Waits until the series index reflects all deletes that were made before the call, at most for `DELETES_WAIT`.
+    /// Waits until the series index reflects all deletes that were made before the call, at most for `DELETE_CLEANUP_TIMEOUT`.
     pub fn await_deletes(&self) {
-        self.state.deletes.wait(DELETES_WAIT);
+        self.state.deletes.wait(DELETE_CLEANUP_TIMEOUT);
     }
 
     /// The positions of the WAL.
@@ -308,7 +311,7 @@ impl Engine {
     /// The disk that has too little free space for writes, if any.
     #[must_use]
     pub fn disk_full(&self) -> Option<DiskFull> {
-        self.state.disks.full()
+        self.state.disks.full_disk()
     }
 
     /// The maximum number of series in a database, and of values of a tag in a measurement;
@@ -333,19 +336,19 @@ impl Engine {
 }
 
 /// The state that all threads share, before recovery.
-fn state_of(
+fn build_state(
     mut config: EngineConfig,
     environment: Environment,
-    (merges, purge, deletes): (Sender<Option<Arc<Table>>>, PurgeQueue, Deletes),
+    (merge_queue, purge, deletes): (Sender<Option<Arc<Table>>>, PurgeQueue, DeleteQueue),
 ) -> Result<EngineState> {
     let faults = environment.faults;
     let store = LocalStore::open(&config.data_dir, faults.clone())?;
-    let data = DataFiles::new(store, config.footer_bytes_max, config.page_bytes_max);
+    let data = DataFiles::new(store, config.footer_cache_bytes, config.page_cache_bytes);
     let data = data.with_remote(environment.remote)?;
     let wal = Arc::new(Wal::open(&config.wal_dir, faults.clone())?);
-    let catalog = Catalog::open_with(&config.meta_dir, &wal, faults.clone())?;
-    let log_position = catalog.position()?.flushed.max(wal.last().unwrap_or(0));
-    catalog.upgrade(log_position)?;
+    let catalog = Catalog::open_with_wal(&config.meta_dir, &wal, faults.clone())?;
+    let wal_position = catalog.position()?.flushed.max(wal.last().unwrap_or(0));
+    catalog.upgrade(wal_position)?;
     // A node that ran alone for a while gets older points from the others once it is back in its cluster.
     config.layout.keep_versions |= catalog.applied()?.0.cluster_id.is_some();
     let clock = HybridClock::new(
@@ -353,37 +356,37 @@ fn state_of(
         environment.clock,
         environment.monotonic.clone(),
     );
-    if let Some(feed) = &config.feed {
-        clock.join_cluster(feed.clock_bound_ms);
+    if let Some(replication) = &config.replication {
+        clock.join_cluster(replication.clock_bound_ms);
     }
     Ok(EngineState {
-        identity: RwLock::new(Identity::default()),
-        watched: watch::Sender::new(Positions::default()),
-        replication: Replication::new(config.feed),
+        identity: RwLock::new(CatalogIdentity::default()),
+        positions_sender: watch::Sender::new(Positions::default()),
+        replication: ReplicationState::new(config.replication),
         applied: AppliedState::default(),
         clock,
         catalog,
         wal,
         faults,
         data: Arc::new(data),
-        inventory: Inventory::new(purge),
-        log_entries_lost: AtomicU64::new(0),
+        inventory: FileInventory::new(purge),
+        wal_entries_lost: AtomicU64::new(0),
         schema: RwLock::new(Schema::default()),
         positions: Mutex::new(Positions::default()),
-        flush: Flush::default(),
+        flush: FlushState::default(),
         deletes,
-        work: Work::default(),
-        compaction: Compaction::default(),
-        retention: Retention::default(),
-        scrub: Signal::default(),
-        disks: Disks::new(
+        work: BackgroundCounters::default(),
+        compaction: CompactionState::default(),
+        retention: RetentionState::default(),
+        scrub: WorkerSignal::default(),
+        disks: DiskMonitor::new(
             vec![config.wal_dir.clone(), config.data_dir.clone()],
             config.disk_free_bytes_min,
             environment.monotonic.clone(),
         ),
         monotonic: environment.monotonic,
         series_bounds: SeriesBounds::default(),
-        merges,
+        merge_queue,
         config,
     })
 }
@@ -397,8 +400,8 @@ impl Drop for Engine {
         self.state.retention.signal.stop();
         self.state.scrub.stop();
         self.state.deletes.stop();
-        let _ended = self.state.merges.send(None);
-        let _ended = self.state.inventory.purge.send(Purge::Stop);
+        let _ended = self.state.merge_queue.send(None);
+        let _ended = self.state.inventory.purge.send(PurgeMessage::Stop);
         for worker in self.workers.drain(..) {
             worker.join();
         }

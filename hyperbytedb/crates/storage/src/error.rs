@@ -23,7 +23,7 @@ pub enum StorageError {
     #[error(
         "continuous query {0} is being backfilled already: SHOW BACKFILLS shows its progress, KILL BACKFILL cancels it"
     )]
-    BackfillRuns(String),
+    BackfillRunning(String),
     #[error("no backfill of continuous query {0} is running")]
     BackfillNotFound(String),
     #[error("subscription already exists")]
@@ -41,7 +41,7 @@ pub enum StorageError {
     #[error(
         "measurement {0:?} was renamed concurrently: SHOW MEASUREMENTS lists the current names"
     )]
-    RenamedMeanwhile(String),
+    ConcurrentRename(String),
     #[error("database {0:?} was renamed or dropped during the request: try again")]
     DatabaseReplaced(String),
     #[error(
@@ -61,56 +61,62 @@ pub enum StorageError {
     WriteBufferFull { bytes: usize, limit: usize },
     #[error("{0}")]
     DiskFull(#[from] DiskFull),
-    #[error("{door} {path}: {message}")]
+    #[error("{operation} {path}: {message}")]
     Io {
         /// The operation that failed.
-        door: &'static str,
+        operation: &'static str,
         path: PathBuf,
         message: String,
     },
     #[error(
         "file {path} is corrupt: {message}; restore it from a backup, or remove it and lose its points"
     )]
-    Damaged { path: PathBuf, message: String },
+    CorruptFile { path: PathBuf, message: String },
     #[error(
         "{files} data file(s) are only in the bucket: set storage.backend = \"s3\" and the previous storage.s3 \
          settings"
     )]
-    Elsewhere { files: usize },
+    EvictedFiles { files: usize },
     #[error("WAL entry {sequence} is corrupt: {message}")]
-    DamagedLog { sequence: u64, message: String },
+    CorruptWalEntry { sequence: u64, message: String },
     #[error(
         "the WAL in {path} cannot be read: {message}. Nothing was removed. Move that directory away to start \
          without the points that were not in a data file yet; in a cluster, other nodes restore them"
     )]
-    UnreadableLog { path: PathBuf, message: String },
-    #[error("the record of {what} is corrupt: {message}")]
-    DamagedRecord { what: String, message: String },
+    UnreadableWal { path: PathBuf, message: String },
+    #[error("the record of {description} is corrupt: {message}")]
+    CorruptRecord {
+        description: String,
+        message: String,
+    },
     #[error(
-        "the catalog has format {format}, but this version only supports formats up to {known}: it was written \
+        "the catalog has format {format}, but this version only supports formats up to {supported}: it was written \
          by a newer version of HyperbyteDB, start that one"
     )]
-    LaterFormat { format: u64, known: u64 },
+    NewerFormat { format: u64, supported: u64 },
     #[error(
         "the catalog has format {format}: start this version of HyperbyteDB with it once to upgrade it"
     )]
-    EarlierFormat { format: u64 },
+    OlderFormat { format: u64 },
     #[error(
         "there are databases in {path}; a backup can only be restored to empty directories (storage.data_dir, \
          storage.wal_dir, storage.meta_dir)"
     )]
-    Occupied { path: PathBuf },
+    DirectoryNotEmpty { path: PathBuf },
     #[error(
         "{path} is empty, but the catalog lists files in it: is its disk mounted? If the files are lost for \
          good, start the node with storage.data_dir, storage.wal_dir and storage.meta_dir all empty"
     )]
-    NoFiles { path: PathBuf },
+    EmptyDataDirectory { path: PathBuf },
     #[error(
-        "there is no catalog in {meta}, but there are points in {holds}, which starting without the catalog \
+        "there is no catalog in {meta_dir}, but there are points in {data_path}, which starting without the catalog \
          would remove: is the disk of storage.meta_dir mounted, and is the path correct? If the catalog is \
          lost, `hyperbytedb recover --from files` rebuilds it from the data files and the WAL"
     )]
-    LostCatalog { meta: PathBuf, holds: PathBuf },
+    LostCatalog {
+        meta_dir: PathBuf,
+        data_path: PathBuf,
+    },
     /// The catalog lacks records that were written to it.
     #[error(
         "the catalog in {path} is corrupt: {message}. Nothing was removed. `hyperbytedb recover --from files` \
@@ -118,15 +124,15 @@ pub enum StorageError {
          with storage.data_dir, storage.wal_dir and storage.meta_dir all empty, and gets its data from the \
          other nodes"
     )]
-    DamagedCatalog { path: PathBuf, message: String },
+    CorruptCatalog { path: PathBuf, message: String },
     #[error("a node is running in {path}: stop it first")]
-    NodeRuns { path: PathBuf },
+    NodeRunning { path: PathBuf },
     #[error("the storage engine has stopped: {0}")]
     Stopped(String),
     #[error("invalid regular expression {pattern}: {message}")]
     Regex { pattern: String, message: String },
     #[error("WAL entry {position} from node {node} is corrupt: {message}")]
-    DamagedEntry {
+    CorruptReplicatedEntry {
         node: u64,
         position: u64,
         message: String,
@@ -156,13 +162,13 @@ pub enum MigrationError {
     #[error(
         "another `hyperbytedb migrate run` has started copying database {0:?}: let that one finish"
     )]
-    LaterRun(String),
+    SupersededRun(String),
     #[error("a client changed the schema concurrently: try again")]
     SchemaChanged,
     #[error("database {0:?} is being migrated: rename after `hyperbytedb migrate finish`")]
-    Rename(String),
+    RenameDuringMigration(String),
     #[error("this node has reached the limit of {0} migrations: use `hyperbytedb import`")]
-    TooMany(u32),
+    TooManyMigrations(u32),
 }
 
 pub type Result<T> = std::result::Result<T, StorageError>;
@@ -178,7 +184,7 @@ impl StorageError {
             StorageError::PolicyNotDefault => Some("policy_not_default"),
             StorageError::ContinuousQueryExists => Some("continuous_query_exists"),
             StorageError::ContinuousQueryNotFound(_) => Some("continuous_query_not_found"),
-            StorageError::BackfillRuns(_) => Some("backfill_runs"),
+            StorageError::BackfillRunning(_) => Some("backfill_runs"),
             StorageError::BackfillNotFound(_) => Some("backfill_not_found"),
             StorageError::SubscriptionExists => Some("subscription_exists"),
             StorageError::SubscriptionNotFound => Some("subscription_not_found"),
@@ -186,7 +192,7 @@ impl StorageError {
             StorageError::UserNotFound => Some("user_not_found"),
             StorageError::InvalidPolicy(_) => Some("invalid_policy"),
             StorageError::DatabaseExists(_) => Some("database_exists"),
-            StorageError::RenamedMeanwhile(_) => Some("renamed_meanwhile"),
+            StorageError::ConcurrentRename(_) => Some("renamed_meanwhile"),
             StorageError::DatabaseReplaced(_) => Some("database_replaced"),
             StorageError::TooManyOldNames { .. } => Some("too_many_old_names"),
             StorageError::QueryChanged => Some("query_changed"),
@@ -196,20 +202,20 @@ impl StorageError {
             StorageError::WriteBufferFull { .. }
             | StorageError::DiskFull(_)
             | StorageError::Io { .. }
-            | StorageError::Damaged { .. }
-            | StorageError::DamagedLog { .. }
-            | StorageError::UnreadableLog { .. }
-            | StorageError::DamagedRecord { .. }
-            | StorageError::LaterFormat { .. }
-            | StorageError::EarlierFormat { .. }
-            | StorageError::Occupied { .. }
-            | StorageError::NoFiles { .. }
-            | StorageError::Elsewhere { .. }
+            | StorageError::CorruptFile { .. }
+            | StorageError::CorruptWalEntry { .. }
+            | StorageError::UnreadableWal { .. }
+            | StorageError::CorruptRecord { .. }
+            | StorageError::NewerFormat { .. }
+            | StorageError::OlderFormat { .. }
+            | StorageError::DirectoryNotEmpty { .. }
+            | StorageError::EmptyDataDirectory { .. }
+            | StorageError::EvictedFiles { .. }
             | StorageError::LostCatalog { .. }
-            | StorageError::DamagedCatalog { .. }
-            | StorageError::NodeRuns { .. }
+            | StorageError::CorruptCatalog { .. }
+            | StorageError::NodeRunning { .. }
             | StorageError::Stopped(_)
-            | StorageError::DamagedEntry { .. }
+            | StorageError::CorruptReplicatedEntry { .. }
             | StorageError::SchemaBehind { .. }
             | StorageError::PointTooLarge { .. } => None,
         }
@@ -219,15 +225,19 @@ impl StorageError {
     #[must_use]
     pub fn path(&self) -> Option<&Path> {
         match self {
-            StorageError::Io { path, .. } | StorageError::Damaged { path, .. } => Some(path),
+            StorageError::Io { path, .. } | StorageError::CorruptFile { path, .. } => Some(path),
             _ => None,
         }
     }
 
-    /// An I/O error. `door` is the operation that failed.
-    pub fn io(door: &'static str, path: impl Into<PathBuf>, error: impl std::fmt::Display) -> Self {
+    /// An I/O error. `operation` is the operation that failed.
+    pub fn io(
+        operation: &'static str,
+        path: impl Into<PathBuf>,
+        error: impl std::fmt::Display,
+    ) -> Self {
         StorageError::Io {
-            door,
+            operation,
             path: path.into(),
             message: error.to_string(),
         }

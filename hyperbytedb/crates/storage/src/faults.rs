@@ -14,41 +14,41 @@ pub trait FaultInjector: Send + Sync {
     fn before(&self, effect: &'static str) -> io::Result<()>;
 
     /// Is called after each sync with the data that now survives a power loss.
-    fn synced(&self, _what: Synced<'_>) {}
+    fn synced(&self, _target: SyncTarget<'_>) {}
 
     /// Returns true if the engine is to break a rule. Tests use it to prove that they would notice.
-    fn breaks(&self, _rule: Rule) -> bool {
+    fn violates(&self, _rule: Invariant) -> bool {
         false
     }
 }
 
 /// The rules that keep compacted files equal to the points that were written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Rule {
+pub enum Invariant {
     /// No other file lies between the files that are compacted.
-    NoneBetween,
+    NoInterleavedFile,
     /// Compaction removes only points that were deleted before it began, not later.
-    DeletesOfBefore,
+    PurgeOnlyEarlierDeletes,
     /// A tombstone is kept as long as the WAL may bring back points that it hides.
-    DeletesOutliveLog,
+    TombstonesOutliveWal,
     /// Files replaced by compaction stay on disk as long as they have readers.
     ReadersKeepFiles,
     /// The same transaction removes the old files and adds the new ones.
     OneTransaction,
 }
 
-impl Rule {
+impl Invariant {
     /// Returns true if a test asks to break the rule. Without the feature `injected-bugs` this is a constant, so the
     /// compiler removes the faulty branches.
     #[inline(always)]
     pub(crate) fn is_broken_by(self, faults: &dyn FaultInjector) -> bool {
-        cfg!(feature = "injected-bugs") && faults.breaks(self)
+        cfg!(feature = "injected-bugs") && faults.violates(self)
     }
 }
 
 /// The data that a sync has made durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Synced<'a> {
+pub enum SyncTarget<'a> {
     /// The content of a file, not its name.
     File(&'a Path),
     /// The names in a directory.

@@ -15,12 +15,12 @@ mod open;
 mod remote;
 mod slot;
 
-pub use checksum::{Summed, first_damaged};
-pub use handle::{FileHandle, Purge, PurgeQueue};
-pub use local::{AWAY, LocalStore, PendingFile};
-pub use name::{id_in, path_of};
-pub use open::OpenFiles;
-pub use remote::{Answer, Remote, RemoteEntry, RemoteFile};
+pub use checksum::{ChecksumWriter, first_corrupt_offset};
+pub use handle::{FileHandle, PurgeMessage, PurgeQueue};
+pub use local::{EVICTED_SUFFIX, LocalStore, PendingFile};
+pub use name::{data_file_path, parse_file_id};
+pub use open::OpenFileCache;
+pub use remote::{PendingBytes, RemoteEntry, RemoteFile, RemoteStore};
 pub use slot::{FAN_OUT, Slot};
 
 use std::io;

@@ -8,9 +8,9 @@
 //! in the WAL, the health check reports the error, and the flush is retried.
 
 mod commit;
-mod cut;
 mod freeze;
 pub(crate) mod merger;
+mod split;
 pub(crate) mod truncate;
 pub(crate) mod worker;
 mod write;
@@ -20,24 +20,24 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use parking_lot::Mutex;
 
 use crate::catalog::file::FileEntry;
-use crate::config::Sync;
+use crate::config::SyncPolicy;
 use crate::error::Result;
-use crate::flush::freeze::Frozen;
+use crate::flush::freeze::FrozenTable;
 use crate::state::EngineState;
 
-/// A flush of at least this many tables writes them in parallel, with `THREADS` threads.
-const TABLES_MANY: usize = 8;
-const THREADS: usize = 4;
+/// A flush of at least this many tables writes them in parallel, with `FLUSH_THREADS` threads.
+const MIN_TABLES_FOR_PARALLEL_FLUSH: usize = 8;
+const FLUSH_THREADS: usize = 4;
 
 /// Flushes everything that is in memory now and truncates the WAL.
 ///
 /// # Errors
 /// When a file or the catalog cannot be written; memory and WAL then stay as they are.
 pub(crate) fn flush_all(state: &EngineState) -> Result<()> {
-    let _one_at_a_time = state.flush.running.lock();
+    let _guard = state.flush.running.lock();
     let started = state.monotonic.now();
     let result = tracing::debug_span!("flush").in_scope(|| flush_locked(state));
-    crate::metrics::flush(state.since(started), result.is_ok());
+    crate::metrics::flush(state.elapsed_since(started), result.is_ok());
     state
         .flush
         .has_failed
@@ -45,55 +45,58 @@ pub(crate) fn flush_all(state: &EngineState) -> Result<()> {
     if result.is_err() {
         // The remaining points get an age again, so that the flush is retried.
         let now = state.monotonic.now();
-        state.flush.oldest.lock().get_or_insert(now);
+        state.flush.oldest_unflushed.lock().get_or_insert(now);
     }
     *state.flush.error.lock() = result.as_ref().err().map(ToString::to_string);
     state.flush.done.notify_waiters();
-    state.compaction.signal.call();
+    state.compaction.signal.notify();
     result
 }
 
 fn flush_locked(state: &EngineState) -> Result<()> {
-    let (log, frozen) = freeze::freeze(state);
+    let (wal_state, frozen) = freeze::freeze(state);
     let written = write_all(state, frozen)?;
     let files = || written.iter().flat_map(|(_, files)| files);
     let names = files().map(|file| file.path.as_str());
     if let Err(error) = state.data.store().sync_directories(names) {
-        remove(state, files());
+        remove_files(state, files());
         return Err(error);
     }
-    if state.replication.feed.is_some() && state.config.sync != Sync::Always {
+    if state.replication.source.is_some() && state.config.sync != SyncPolicy::Always {
         // Other nodes must still be able to get the flushed points from the WAL, so its entries become durable first.
-        state.sync_log()?;
+        state.sync_wal()?;
     }
-    commit::commit(state, &log, &written)?;
+    commit::commit(state, &wal_state, &written)?;
     truncate::truncate(state)
 }
 
 /// Writes the files of all tables.
-fn write_all(state: &EngineState, frozen: Vec<Frozen>) -> Result<Vec<(Frozen, Vec<FileEntry>)>> {
+fn write_all(
+    state: &EngineState,
+    frozen: Vec<FrozenTable>,
+) -> Result<Vec<(FrozenTable, Vec<FileEntry>)>> {
     let (next, has_failed) = (AtomicUsize::new(0), AtomicBool::new(false));
     let results: Vec<Mutex<Result<Vec<FileEntry>>>> =
         frozen.iter().map(|_| Mutex::new(Ok(Vec::new()))).collect();
-    let write_some = || {
+    let write_tables = || {
         while !has_failed.load(Ordering::Relaxed) {
-            let at = next.fetch_add(1, Ordering::Relaxed);
-            let Some(frozen) = frozen.get(at) else {
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            let Some(frozen) = frozen.get(index) else {
                 return;
             };
             let result = write::write_frozen(state, frozen);
             has_failed.fetch_or(result.is_err(), Ordering::Relaxed);
-            *results[at].lock() = result;
+            *results[index].lock() = result;
         }
     };
     // With many small files, most of the time is spent waiting for the disk.
-    match frozen.len() >= TABLES_MANY {
+    match frozen.len() >= MIN_TABLES_FOR_PARALLEL_FLUSH {
         true => std::thread::scope(|scope| {
-            for _ in 0..THREADS {
-                scope.spawn(write_some);
+            for _ in 0..FLUSH_THREADS {
+                scope.spawn(write_tables);
             }
         }),
-        false => write_some(),
+        false => write_tables(),
     }
     let results = results.into_iter().map(Mutex::into_inner);
     let (mut written, mut outcome) = (Vec::with_capacity(frozen.len()), Ok(()));
@@ -106,14 +109,14 @@ fn write_all(state: &EngineState, frozen: Vec<Frozen>) -> Result<Vec<(Frozen, Ve
     match outcome {
         Ok(()) => Ok(written),
         Err(error) => {
-            remove(state, written.iter().flat_map(|(_, files)| files));
+            remove_files(state, written.iter().flat_map(|(_, files)| files));
             Err(error)
         }
     }
 }
 
 /// Removes files that are not in the catalog. A file that cannot be removed is orphaned, and the next start removes it.
-fn remove<'a>(state: &EngineState, files: impl Iterator<Item = &'a FileEntry>) {
+fn remove_files<'a>(state: &EngineState, files: impl Iterator<Item = &'a FileEntry>) {
     for file in files {
         if let Err(error) = state.data.remove(file) {
             tracing::warn!(%error, "cannot remove file; it stays until the next start");

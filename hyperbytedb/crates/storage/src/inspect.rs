@@ -15,10 +15,10 @@ pub use catalog::{
     TombstoneReport,
 };
 pub use file::{ColumnReport, FileReport, inspect_file};
-pub use orphans::Orphans;
+pub use orphans::OrphanReport;
 pub(crate) use usage::largest;
-pub use usage::{DatabaseUsage, MeasurementUsage, PolicyUsage, Usage};
-pub use verify::{Verdict, Verified};
+pub use usage::{DatabaseUsage, FileUsage, MeasurementUsage, PolicyUsage};
+pub use verify::{FileVerdict, FileVerification};
 pub use wal::{EntriesReport, WalReport};
 
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::{TableName, Tombstone};
-use crate::catalog::{Catalog, TableRecord, Visit};
+use crate::catalog::{Catalog, CatalogVisitor, TableRecord};
 use crate::config::EngineConfig;
 use crate::error::Result;
 use crate::files::LocalStore;
@@ -39,7 +39,7 @@ pub struct Inspector {
     store: LocalStore,
     scratch: PathBuf,
     /// The number of catalogs and WALs opened so far, which names their scratch directories.
-    opened: AtomicUsize,
+    open_count: AtomicUsize,
     /// The length of the longest partitions in nanoseconds.
     partition_ns: i64,
 }
@@ -53,9 +53,9 @@ impl Inspector {
         let inspector = Self {
             meta_dir: config.meta_dir.clone(),
             wal_dir: config.wal_dir.clone(),
-            store: LocalStore::beside(&config.data_dir)?,
+            store: LocalStore::open_read_only(&config.data_dir)?,
             scratch: scratch.to_path_buf(),
-            opened: AtomicUsize::new(0),
+            open_count: AtomicUsize::new(0),
             partition_ns: config.layout.partition_ns,
         };
         inspector.open_catalog()?;
@@ -64,18 +64,18 @@ impl Inspector {
 
     /// The catalog as it is now.
     fn open_catalog(&self) -> Result<Catalog> {
-        Catalog::open_beside(&self.meta_dir, &self.scratch_of_its_own())
+        Catalog::open_read_only(&self.meta_dir, &self.new_scratch_dir())
     }
 
-    fn scratch_of_its_own(&self) -> PathBuf {
-        let number = self.opened.fetch_add(1, Ordering::Relaxed);
+    fn new_scratch_dir(&self) -> PathBuf {
+        let number = self.open_count.fetch_add(1, Ordering::Relaxed);
         self.scratch.join(number.to_string())
     }
 }
 
 /// The records below databases.
 #[derive(Default)]
-struct Records {
+struct CatalogRecords {
     tables: BTreeMap<TableName, TableContents>,
     tombstones: Vec<(String, Tombstone)>,
     /// Paths of files that are marked for removal.
@@ -90,8 +90,8 @@ struct TableContents {
     files: Vec<FileEntry>,
 }
 
-impl Records {
-    fn of(catalog: &Catalog) -> Result<Self> {
+impl CatalogRecords {
+    fn load(catalog: &Catalog) -> Result<Self> {
         let mut records = Self::default();
         catalog.visit(&mut records)?;
         Ok(records)
@@ -104,7 +104,7 @@ impl Records {
     }
 }
 
-impl Visit for Records {
+impl CatalogVisitor for CatalogRecords {
     fn table(&mut self, table: TableName, record: TableRecord) -> Result<()> {
         self.tables.entry(table).or_default().columns = record.columns.len();
         Ok(())

@@ -10,7 +10,7 @@ use rocksdb::{
 };
 
 use crate::error::{Result, StorageError};
-use crate::faults::{FaultInjector, NoFaults, Synced};
+use crate::faults::{FaultInjector, NoFaults, SyncTarget};
 
 type Database = DBWithThreadMode<MultiThreaded>;
 
@@ -20,7 +20,7 @@ pub const DEFAULT_FAMILY: &str = "default";
 /// A RocksDB database in one directory.
 pub struct Kv {
     db: Database,
-    purpose: Purpose,
+    purpose: KvPurpose,
     path: PathBuf,
     /// The column families at the time of opening.
     families: Vec<String>,
@@ -29,15 +29,15 @@ pub struct Kv {
 
 /// The purpose of a database, which decides its tuning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
+pub enum KvPurpose {
     /// Appended to in key order, in one column family after the other. Each family is dropped as a whole and hardly
     /// ever read.
-    Log,
+    Wal,
     /// Small records that are all read at startup.
     Metadata,
 }
 
-fn options(purpose: Purpose) -> Options {
+fn options(purpose: KvPurpose) -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.set_max_manifest_file_size(1 << 20);
@@ -45,7 +45,7 @@ fn options(purpose: Purpose) -> Options {
     // The default is 4 MiB, far more than the list of a few files needs.
     options.set_manifest_preallocation_size(64 << 10);
     match purpose {
-        Purpose::Log => {
+        KvPurpose::Wal => {
             // Entries are truncated soon after they are written: compaction would only write everything once more.
             options.set_disable_auto_compactions(true);
             // One write buffer stays in memory when the node is idle.
@@ -64,7 +64,7 @@ fn options(purpose: Purpose) -> Options {
             blocks.disable_cache();
             options.set_block_based_table_factory(&blocks);
         }
-        Purpose::Metadata => {
+        KvPurpose::Metadata => {
             options.set_write_buffer_size(8 << 20);
             options.set_compression_type(DBCompressionType::Lz4);
         }
@@ -73,30 +73,30 @@ fn options(purpose: Purpose) -> Options {
 }
 
 /// An error of RocksDB.
-fn failed(
-    purpose: Purpose,
+fn storage_error(
+    purpose: KvPurpose,
     action: &'static str,
     path: &Path,
     error: &rocksdb::Error,
 ) -> StorageError {
-    if rocksdb_files::reports_lock(error) {
-        return StorageError::NodeRuns { path: path.into() };
+    if rocksdb_files::is_lock_error(error) {
+        return StorageError::NodeRunning { path: path.into() };
     }
     let message = error.to_string();
-    match rocksdb_files::reports_damage(error) {
-        true => damaged(purpose, path, message),
+    match rocksdb_files::is_corruption_error(error) {
+        true => corruption_error(purpose, path, message),
         false => StorageError::io(action, path, message),
     }
 }
 
 /// The error for a database that has lost records; its message explains how to recover.
-fn damaged(purpose: Purpose, path: &Path, message: String) -> StorageError {
+fn corruption_error(purpose: KvPurpose, path: &Path, message: String) -> StorageError {
     match purpose {
-        Purpose::Metadata => StorageError::DamagedCatalog {
+        KvPurpose::Metadata => StorageError::CorruptCatalog {
             path: path.into(),
             message,
         },
-        Purpose::Log => StorageError::UnreadableLog {
+        KvPurpose::Wal => StorageError::UnreadableWal {
             path: path.into(),
             message,
         },
@@ -110,18 +110,18 @@ const CURRENT: &str = "CURRENT";
 ///
 /// # Errors
 /// When the database has lost the file that names all others: RocksDB would create a new one and remove the rest.
-fn exists(path: &Path, purpose: Purpose) -> Result<bool> {
+fn exists(path: &Path, purpose: KvPurpose) -> Result<bool> {
     if path.join(CURRENT).exists() {
         return Ok(true);
     }
     let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
     let has_records = |name: &Path| {
-        let ending = name.extension().and_then(std::ffi::OsStr::to_str);
-        matches!(ending, Some("sst" | "log"))
+        let extension = name.extension().and_then(std::ffi::OsStr::to_str);
+        matches!(extension, Some("sst" | "log"))
     };
     match entries.into_iter().any(|entry| has_records(&entry.path())) {
         false => Ok(false),
-        true => Err(damaged(
+        true => Err(corruption_error(
             purpose,
             path,
             format!("its file {CURRENT} is missing"),
@@ -131,17 +131,17 @@ fn exists(path: &Path, purpose: Purpose) -> Result<bool> {
 
 /// Checks the files that RocksDB reads first. Corrupt files of a WAL are copied, since RocksDB skips what it cannot
 /// read and continues. A catalog must not lose any record.
-fn check_files(path: &Path, purpose: Purpose) -> Result<()> {
-    let fail = |error| StorageError::io("cannot read", path, error);
-    for (file, damage) in rocksdb_files::damaged_in(path).map_err(fail)? {
+fn check_files(path: &Path, purpose: KvPurpose) -> Result<()> {
+    let to_error = |error| StorageError::io("cannot read", path, error);
+    for (file, corruption) in rocksdb_files::find_corrupt_files(path).map_err(to_error)? {
         match purpose {
-            Purpose::Log => rocksdb_files::keep_and_mend(&file, &damage)
+            KvPurpose::Wal => rocksdb_files::back_up_and_repair(&file, &corruption)
                 .map_err(|error| StorageError::io("cannot keep a copy of", &file, error))?,
             // If RocksDB skips other records, the transaction count reveals it.
-            Purpose::Metadata if damage.endless.is_empty() => {}
-            Purpose::Metadata => {
+            KvPurpose::Metadata if corruption.looping_offsets.is_empty() => {}
+            KvPurpose::Metadata => {
                 let message = format!("{} is corrupt", file.display());
-                return Err(damaged(purpose, path, message));
+                return Err(corruption_error(purpose, path, message));
             }
         }
     }
@@ -153,20 +153,21 @@ impl Kv {
     ///
     /// # Errors
     /// When the directory cannot be used or is corrupt.
-    pub fn open(path: &Path, purpose: Purpose, faults: Arc<dyn FaultInjector>) -> Result<Self> {
+    pub fn open(path: &Path, purpose: KvPurpose, faults: Arc<dyn FaultInjector>) -> Result<Self> {
         std::fs::create_dir_all(path)
             .map_err(|error| StorageError::io("cannot create directory", path, error))?;
-        let fail = |error: rocksdb::Error| failed(purpose, "cannot open database", path, &error);
+        let to_error =
+            |error: rocksdb::Error| storage_error(purpose, "cannot open database", path, &error);
         let mut families = vec![DEFAULT_FAMILY.to_string()];
         if exists(path, purpose)? {
             check_files(path, purpose)?;
-            families = Database::list_cf(&options(purpose), path).map_err(fail)?;
+            families = Database::list_cf(&options(purpose), path).map_err(to_error)?;
         }
-        let of_family = |name| ColumnFamilyDescriptor::new(name, options(purpose));
-        let described = families.iter().map(of_family);
+        let descriptor = |name| ColumnFamilyDescriptor::new(name, options(purpose));
+        let descriptors = families.iter().map(descriptor);
         let mut options = options(purpose);
         options.set_info_logger(rocksdb_files::logger(path));
-        let db = Database::open_cf_descriptors(&options, path, described).map_err(fail)?;
+        let db = Database::open_cf_descriptors(&options, path, descriptors).map_err(to_error)?;
         families.retain(|name| name != DEFAULT_FAMILY);
         Ok(Self {
             db,
@@ -182,17 +183,18 @@ impl Kv {
     ///
     /// # Errors
     /// When it cannot be read.
-    pub fn open_read_only(path: &Path, purpose: Purpose) -> Result<Option<Self>> {
+    pub fn open_read_only(path: &Path, purpose: KvPurpose) -> Result<Option<Self>> {
         if !exists(path, purpose)? {
             return Ok(None);
         }
         check_files(path, purpose)?;
-        let fail = |error: rocksdb::Error| failed(purpose, "cannot open database", path, &error);
+        let to_error =
+            |error: rocksdb::Error| storage_error(purpose, "cannot open database", path, &error);
         let mut options = options(purpose);
         options.create_if_missing(false);
         options.set_info_logger(rocksdb_files::logger(path));
         Ok(Some(Self {
-            db: Database::open_for_read_only(&options, path, false).map_err(fail)?,
+            db: Database::open_for_read_only(&options, path, false).map_err(to_error)?,
             purpose,
             families: Vec::new(),
             path: path.to_path_buf(),
@@ -204,15 +206,15 @@ impl Kv {
     ///
     /// # Errors
     /// When no record can be read.
-    pub fn repair(path: &Path, purpose: Purpose) -> Result<()> {
-        let fail = |error| StorageError::io("cannot repair", path, error);
-        for (file, damage) in rocksdb_files::damaged_in(path).map_err(fail)? {
-            rocksdb_files::keep_and_mend(&file, &damage).map_err(fail)?;
+    pub fn repair(path: &Path, purpose: KvPurpose) -> Result<()> {
+        let to_error = |error| StorageError::io("cannot repair", path, error);
+        for (file, corruption) in rocksdb_files::find_corrupt_files(path).map_err(to_error)? {
+            rocksdb_files::back_up_and_repair(&file, &corruption).map_err(to_error)?;
         }
         let mut options = options(purpose);
         options.set_info_logger(rocksdb_files::logger(path));
         let repaired = Database::repair(&options, path);
-        repaired.map_err(|error| failed(purpose, "cannot repair database", path, &error))
+        repaired.map_err(|error| storage_error(purpose, "cannot repair database", path, &error))
     }
 
     /// Opens the database in `path` for reading in its current state, while another process may write to it. Temporary
@@ -220,29 +222,30 @@ impl Kv {
     ///
     /// # Errors
     /// When there is no database, or it cannot be read.
-    pub fn open_beside(path: &Path, scratch: &Path, purpose: Purpose) -> Result<Self> {
+    pub fn open_secondary(path: &Path, scratch: &Path, purpose: KvPurpose) -> Result<Self> {
         /// A column family or file may disappear between listing and opening.
-        const TRIES: usize = 5;
-        let fail = |error: rocksdb::Error| StorageError::io("cannot open database", path, error);
+        const MAX_ATTEMPTS: usize = 5;
+        let to_error =
+            |error: rocksdb::Error| StorageError::io("cannot open database", path, error);
         let mut options = options(purpose);
         options.create_if_missing(false);
         // A removed file stays readable as long as it is open.
         options.set_max_open_files(-1);
         options.set_info_logger(rocksdb_files::logger(path));
-        let mut tried = 0;
+        let mut attempts = 0;
         loop {
-            let mut families = Database::list_cf(&options, path).map_err(fail)?;
-            let of_family = |name| ColumnFamilyDescriptor::new(name, self::options(purpose));
-            let described = families.iter().map(of_family);
+            let mut families = Database::list_cf(&options, path).map_err(to_error)?;
+            let descriptor = |name| ColumnFamilyDescriptor::new(name, self::options(purpose));
+            let descriptors = families.iter().map(descriptor);
             let opened =
-                Database::open_cf_descriptors_as_secondary(&options, path, scratch, described);
-            tried += 1;
+                Database::open_cf_descriptors_as_secondary(&options, path, scratch, descriptors);
+            attempts += 1;
             match opened {
-                Err(_) if tried < TRIES => {}
+                Err(_) if attempts < MAX_ATTEMPTS => {}
                 opened => {
                     families.retain(|name| name != DEFAULT_FAMILY);
                     return Ok(Self {
-                        db: opened.map_err(fail)?,
+                        db: opened.map_err(to_error)?,
                         purpose,
                         families,
                         path: path.to_path_buf(),
@@ -253,8 +256,8 @@ impl Kv {
         }
     }
 
-    fn unread(&self, error: &rocksdb::Error) -> StorageError {
-        failed(self.purpose, "cannot read from", &self.path, error)
+    fn read_error(&self, error: &rocksdb::Error) -> StorageError {
+        storage_error(self.purpose, "cannot read from", &self.path, error)
     }
 
     fn family(&self, name: &str) -> Result<Arc<BoundColumnFamily<'_>>> {
@@ -309,10 +312,10 @@ impl Kv {
             "rocksdb.total-sst-files-size",
             "rocksdb.cur-size-all-mem-tables",
         ] {
-            let read = self.db.property_int_value_cf(&family, property);
-            let read =
-                read.map_err(|error| StorageError::io("cannot read from", &self.path, error))?;
-            bytes += read.unwrap_or(0);
+            let size = self.db.property_int_value_cf(&family, property);
+            let size =
+                size.map_err(|error| StorageError::io("cannot read from", &self.path, error))?;
+            bytes += size.unwrap_or(0);
         }
         Ok(bytes)
     }
@@ -339,7 +342,7 @@ impl Kv {
     ///
     /// # Errors
     /// When RocksDB cannot start it.
-    pub fn release_family(&self, name: &str) -> Result<()> {
+    pub fn flush_family(&self, name: &str) -> Result<()> {
         let mut options = FlushOptions::default();
         options.set_wait(false);
         self.db
@@ -363,7 +366,7 @@ impl Kv {
             })
             .inspect(|()| {
                 if sync {
-                    self.faults.synced(Synced::Database(&self.path));
+                    self.faults.synced(SyncTarget::Database(&self.path));
                 }
             })
             .map_err(|error| StorageError::io("cannot write to", &self.path, error))
@@ -387,14 +390,14 @@ impl Kv {
         self.faults
             .before("kv sync")
             .and_then(|()| self.db.flush_wal(true).map_err(std::io::Error::other))
-            .inspect(|()| self.faults.synced(Synced::Database(&self.path)))
+            .inspect(|()| self.faults.synced(SyncTarget::Database(&self.path)))
             .map_err(|error| StorageError::io("cannot sync", &self.path, error))
     }
 
     /// # Errors
     /// When RocksDB cannot read.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        self.db.get(key).map_err(|error| self.unread(&error))
+        self.db.get(key).map_err(|error| self.read_error(&error))
     }
 
     /// Calls `visit` with each key and value of a column family from `start` on, in key
@@ -410,7 +413,7 @@ impl Kv {
     ) -> Result<()> {
         let from = IteratorMode::From(start, Direction::Forward);
         for item in self.db.iterator_cf(&self.family(family)?, from) {
-            let (key, value) = item.map_err(|error| self.unread(&error))?;
+            let (key, value) = item.map_err(|error| self.read_error(&error))?;
             if !visit(&key, &value)? {
                 break;
             }
@@ -445,7 +448,7 @@ impl Kv {
         match self.db.iterator_cf(&self.family(family)?, from).next() {
             None => Ok(None),
             Some(Ok((key, _))) => Ok(Some(key.to_vec())),
-            Some(Err(error)) => Err(self.unread(&error)),
+            Some(Err(error)) => Err(self.read_error(&error)),
         }
     }
 

@@ -48,11 +48,11 @@ mod wal;
 mod worker;
 mod write;
 
-pub use anti_entropy::{Cell, DigestQuery};
-pub use catalog::Identity;
-pub use catalog::applied::{Applied, AppliedResult, Refusal};
+pub use anti_entropy::{DigestCell, DigestQuery};
+pub use catalog::CatalogIdentity;
+pub use catalog::applied::{AppliedResult, ChangeRejection, LastApplied};
 pub use catalog::change::{
-    BackfillStep, Change, FieldChange, MeasurementRename, NameChange, QueryEdit,
+    BackfillStep, FieldChange, MeasurementRename, NameChange, QueryEdit, SchemaChange,
 };
 pub use catalog::database::{Database, Policy, PolicyChange, shard_duration_for, shard_group};
 pub use catalog::file::{FileEntry, tag_column};
@@ -65,36 +65,39 @@ pub use catalog::record::{
 };
 pub use catalog::snapshot::SchemaSnapshot;
 pub use clock::{HybridClock, MonotonicClock, SystemClock, Version, WallClock};
-pub use config::{CompactionConfig, EngineConfig, FeedConfig, FileLayout, RetentionConfig, Sync};
-pub use ddl::apply::{OrderedContent, OrderedEntry};
+pub use config::{
+    CompactionConfig, EngineConfig, FileLayout, ReplicationConfig, RetentionConfig, SyncPolicy,
+};
+pub use ddl::apply::{RaftEntry, RaftEntryContent};
 pub use digest::Digest;
 pub use disk::DiskFull;
 pub use engine::{
-    ComparedTable, Contents, Day, Engine, EngineStatus, Environment, FeedPosition, FileList,
-    OwnEntries, ReplicateRequest, Replicated, WriteOptions, WriteRequest,
+    AntiEntropyTable, ContentStats, DayFingerprint, Engine, EngineStatus, Environment, FileList,
+    LocalEntries, ReplicateRequest, ReplicateResult, ReplicationPosition, WriteOptions,
+    WriteRequest,
 };
 pub use error::{MigrationError, Result, StorageError};
-pub use files::{Answer, FileHandle, Remote};
+pub use files::{FileHandle, PendingBytes, RemoteStore};
 pub use formats::FormatVersions;
 pub use lock::{DirectoryLock, LOCK_FILE};
 pub use memtable::run::SortedRun;
-pub use metrics::WorkDone;
+pub use metrics::BackgroundStats;
 pub use parquet::row_group::tag_array;
 pub use points::calendar::HOUR_NS;
 pub use read::cast_report::{CastReport, LossyValue};
-pub use read::file_part::{FilePart, Presence};
+pub use read::file_part::{ColumnPresence, FilePart};
 pub use read::merge_part::{MergePart, ReadPlan};
 pub use read::run_part::RunPart;
 pub use read::view::ReadView;
-pub use rows::convert::{convert, or_else};
-pub use rows::{Column, ColumnId, Rows, Versions, data_type_of};
+pub use rows::convert::{coalesce, convert};
+pub use rows::{Column, ColumnId, Rows, Versions, arrow_type};
 pub use series::filter::{SeriesFilter, ValuePattern};
 pub use series::tag_index::SeriesSet;
-pub use series::{SeriesId, SeriesIndex, pairs as pairs_of_key};
+pub use series::{SeriesId, SeriesIndex, tag_pairs as pairs_of_key};
 pub use state::Positions;
 pub use table::Table;
 pub use table::schema::Schema;
-pub use wal::{Gap, LogPosition, LogWatermark, Origin, Watermark};
+pub use wal::{WalGap, WalPosition, WalWatermark, Watermark, WriteOrigin};
 pub use write::group_commit::WriteReport;
-pub use write::target::{MigratedWrite, OldNames};
-pub use write::validate::Rejected;
+pub use write::target::{MigratedWrite, OldNamePolicy};
+pub use write::validate::RejectedPoints;

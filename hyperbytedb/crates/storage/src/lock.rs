@@ -25,7 +25,7 @@ pub struct DirectoryLock {
 impl DirectoryLock {
     /// # Errors
     /// When a node runs in one of the directories, or one cannot be used.
-    pub fn take(config: &EngineConfig) -> Result<Self> {
+    pub fn acquire(config: &EngineConfig) -> Result<Self> {
         Ok(Self {
             _files: [lock(&config.meta_dir)?, lock(&config.wal_dir)?],
         })
@@ -33,16 +33,18 @@ impl DirectoryLock {
 }
 
 fn lock(directory: &Path) -> Result<File> {
-    let fail = |error| StorageError::io("cannot lock directory", directory, error);
-    std::fs::create_dir_all(directory).map_err(fail)?;
+    let io_error = |error| StorageError::io("cannot lock directory", directory, error);
+    std::fs::create_dir_all(directory).map_err(io_error)?;
     let mut options = File::options();
     options.create(true).truncate(false).read(true).write(true);
-    let file = options.open(directory.join(LOCK_FILE)).map_err(fail)?;
+    let file = options.open(directory.join(LOCK_FILE)).map_err(io_error)?;
     match fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(file),
-        Err(rustix::io::Errno::AGAIN | rustix::io::Errno::ACCESS) => Err(StorageError::NodeRuns {
-            path: directory.into(),
-        }),
-        Err(error) => Err(fail(error.into())),
+        Err(rustix::io::Errno::AGAIN | rustix::io::Errno::ACCESS) => {
+            Err(StorageError::NodeRunning {
+                path: directory.into(),
+            })
+        }
+        Err(error) => Err(io_error(error.into())),
     }
 }

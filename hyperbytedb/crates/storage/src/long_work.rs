@@ -11,43 +11,43 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// The time that a long query works before it yields.
-const TURN: Duration = Duration::from_micros(200);
+const TIME_SLICE: Duration = Duration::from_micros(200);
 /// The time that background work has between two pauses. It keeps a sixth of the time, however many queries run.
-const BACKGROUND_TURN: Duration = Duration::from_millis(4);
+const BACKGROUND_TIME_SLICE: Duration = Duration::from_millis(4);
 const BACKGROUND_PAUSE: Duration = Duration::from_millis(20);
 
 /// The number of times that a long query has waited for its processor for a time slice or longer.
-static WAITS: AtomicU64 = AtomicU64::new(0);
+static CPU_WAIT_COUNT: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Clone, Copy)]
-enum Turn {
+enum WorkKind {
     /// Short work is never interrupted.
     Short,
     Long {
-        began: Instant,
+        started_at: Instant,
     },
     Background {
-        began: Instant,
+        started_at: Instant,
         waits: u64,
     },
 }
 
 thread_local! {
-    static CURRENT: Cell<Turn> = const { Cell::new(Turn::Short) };
+    static CURRENT: Cell<WorkKind> = const { Cell::new(WorkKind::Short) };
 }
 
 /// Marks the work of this thread as long from now on.
 pub fn begin() {
-    CURRENT.set(Turn::Long {
-        began: Instant::now(),
+    CURRENT.set(WorkKind::Long {
+        started_at: Instant::now(),
     });
 }
 
 /// Marks the work of this thread as background work from now on.
-pub(crate) fn begin_in_background() {
-    CURRENT.set(Turn::Background {
-        began: Instant::now(),
-        waits: WAITS.load(Ordering::Relaxed),
+pub(crate) fn begin_background_work() {
+    CURRENT.set(WorkKind::Background {
+        started_at: Instant::now(),
+        waits: CPU_WAIT_COUNT.load(Ordering::Relaxed),
     });
 }
 
@@ -60,20 +60,22 @@ pub fn seek_idle_processor() {
 /// Yields to other threads if its time slice is over. Long loops call it periodically, without holding a lock.
 pub fn yield_if_due() {
     match CURRENT.get() {
-        Turn::Long { began } if began.elapsed() >= TURN => {
-            let yielded = Instant::now();
+        WorkKind::Long { started_at } if started_at.elapsed() >= TIME_SLICE => {
+            let yielded_at = Instant::now();
             std::thread::yield_now();
-            if yielded.elapsed() >= TURN {
-                WAITS.fetch_add(1, Ordering::Relaxed);
+            if yielded_at.elapsed() >= TIME_SLICE {
+                CPU_WAIT_COUNT.fetch_add(1, Ordering::Relaxed);
                 seek_idle_processor();
             }
             begin();
         }
-        Turn::Background { began, waits } if began.elapsed() >= BACKGROUND_TURN => {
-            if waits != WAITS.load(Ordering::Relaxed) {
+        WorkKind::Background { started_at, waits }
+            if started_at.elapsed() >= BACKGROUND_TIME_SLICE =>
+        {
+            if waits != CPU_WAIT_COUNT.load(Ordering::Relaxed) {
                 std::thread::sleep(BACKGROUND_PAUSE);
             }
-            begin_in_background();
+            begin_background_work();
         }
         _ => {}
     }

@@ -15,7 +15,7 @@ pub mod run;
 /// The number of runs in a tier that triggers their merge.
 const FAN_IN: usize = 8;
 /// Runs with more rows are not merged any further.
-const ROWS_MAX: usize = 1 << 20;
+const MAX_MERGEABLE_ROWS: usize = 1 << 20;
 
 /// The runs of one measurement.
 #[derive(Debug, Clone, Default)]
@@ -32,14 +32,14 @@ impl Memtable {
     /// Adds a run; returns true if there are runs to merge.
     pub fn push(&mut self, run: SortedRun) -> bool {
         self.bytes += run.bytes;
-        let tier_of_run = tier(&run);
-        let large = run.rows.len() >= ROWS_MAX;
+        let run_tier = tier(&run);
+        let is_large = run.rows.len() >= MAX_MERGEABLE_ROWS;
         self.runs.push(run);
-        !large
+        !is_large
             && self
                 .runs
                 .iter()
-                .filter(|other| tier(other) == tier_of_run)
+                .filter(|other| tier(other) == run_tier)
                 .count()
                 >= FAN_IN
     }
@@ -62,20 +62,20 @@ impl Memtable {
 
     /// The runs of the lowest tier that is full.
     #[must_use]
-    pub fn mergeable(&self) -> Option<Vec<SortedRun>> {
+    pub fn mergeable_runs(&self) -> Option<Vec<SortedRun>> {
         let mut tiers: Vec<u32> = self
             .runs
             .iter()
-            .filter(|run| run.rows.len() < ROWS_MAX)
+            .filter(|run| run.rows.len() < MAX_MERGEABLE_ROWS)
             .map(tier)
             .collect();
         tiers.sort_unstable();
         tiers.dedup();
-        tiers.into_iter().find_map(|wanted| {
+        tiers.into_iter().find_map(|candidate| {
             let runs: Vec<SortedRun> = self
                 .runs
                 .iter()
-                .filter(|run| tier(run) == wanted)
+                .filter(|run| tier(run) == candidate)
                 .cloned()
                 .collect();
             (runs.len() >= FAN_IN).then_some(runs)

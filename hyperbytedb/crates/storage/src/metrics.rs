@@ -11,7 +11,7 @@ pub const WAL_BYTES: &str = "hyperbytedb_wal_appended_bytes_total";
 pub const WAL_ERRORS: &str = "hyperbytedb_wal_errors_total";
 pub const WAL_COMMIT_SECONDS: &str = "hyperbytedb_wal_commit_seconds";
 pub const WAL_COMMIT_ENTRIES: &str = "hyperbytedb_wal_commit_entries";
-pub const WRITES_REFUSED: &str = "hyperbytedb_writes_refused_total";
+pub const WRITES_REJECTED: &str = "hyperbytedb_writes_refused_total";
 pub const FLUSH_RUNS: &str = "hyperbytedb_flush_runs_total";
 pub const FLUSH_ERRORS: &str = "hyperbytedb_flush_errors_total";
 pub const FLUSH_SECONDS: &str = "hyperbytedb_flush_duration_seconds";
@@ -20,14 +20,14 @@ pub const FILES_WRITTEN: &str = "hyperbytedb_parquet_files_written_total";
 pub const FILE_BYTES_WRITTEN: &str = "hyperbytedb_parquet_bytes_written_total";
 pub const VERSIONS_BEYOND_CLOCK: &str = "hyperbytedb_versions_beyond_clock_total";
 
-pub const FILES_PUT_ASIDE: &str = "hyperbytedb_files_put_aside_total";
+pub const FILES_QUARANTINED: &str = "hyperbytedb_files_put_aside_total";
 
 /// Counts a corrupt file that was quarantined.
-pub(crate) fn file_put_aside() {
-    counter!(FILES_PUT_ASIDE).increment(1);
+pub(crate) fn file_quarantined() {
+    counter!(FILES_QUARANTINED).increment(1);
 }
 
-pub const FILES_DAMAGED: &str = "hyperbytedb_files_damaged_total";
+pub const FILES_CORRUPT: &str = "hyperbytedb_files_damaged_total";
 pub const SCRUB_BYTES: &str = "hyperbytedb_scrub_bytes_total";
 
 /// Counts a file of `bytes` bytes that was read against its checksums.
@@ -36,8 +36,8 @@ pub(crate) fn file_scrubbed(bytes: u64) {
 }
 
 /// Counts a file that was found corrupt or missing.
-pub(crate) fn file_damaged() {
-    counter!(FILES_DAMAGED).increment(1);
+pub(crate) fn file_corrupt() {
+    counter!(FILES_CORRUPT).increment(1);
 }
 
 /// Counts a version from another node that exceeds the bound of cluster time.
@@ -61,13 +61,13 @@ pub const RETENTION_BYTES: &str = "hyperbytedb_retention_bytes_removed_total";
 
 /// The engine's background work since its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct WorkDone {
-    pub merges: u64,
-    pub merges_failed: u64,
-    pub files_merged: u64,
-    pub rows_merged: u64,
-    pub merge_bytes_read: u64,
-    pub merge_bytes_written: u64,
+pub struct BackgroundStats {
+    pub compactions: u64,
+    pub compactions_failed: u64,
+    pub files_compacted: u64,
+    pub rows_compacted: u64,
+    pub compaction_bytes_read: u64,
+    pub compaction_bytes_written: u64,
     /// Files in excess of the necessary number, which compaction has yet to reduce.
     pub debt_files: u64,
     pub files_expired: u64,
@@ -76,72 +76,72 @@ pub struct WorkDone {
 
 /// The same counts while the engine runs.
 #[derive(Debug, Default)]
-pub(crate) struct Work(Mutex<WorkDone>);
+pub(crate) struct BackgroundCounters(Mutex<BackgroundStats>);
 
-impl Work {
-    pub fn done(&self) -> WorkDone {
+impl BackgroundCounters {
+    pub fn snapshot(&self) -> BackgroundStats {
         *self.0.lock()
     }
 
     /// Counts expired files and their bytes.
-    pub fn expired(&self, files: u64, bytes: u64) {
+    pub fn record_expired(&self, files: u64, bytes: u64) {
         counter!(RETENTION_FILES).increment(files);
         counter!(RETENTION_BYTES).increment(bytes);
-        let mut done = self.0.lock();
-        done.files_expired += files;
-        done.bytes_expired += bytes;
+        let mut totals = self.0.lock();
+        totals.files_expired += files;
+        totals.bytes_expired += bytes;
     }
 
     /// Counts a completed compaction.
-    pub fn merged(&self, kind: &'static str, took: Duration, merged: &Merged) {
+    pub fn stats(&self, kind: &'static str, duration: Duration, stats: &CompactionStats) {
         counter!(COMPACTION_RUNS, "kind" => kind).increment(1);
-        histogram!(COMPACTION_SECONDS).record(took);
-        counter!(COMPACTION_ROWS).increment(merged.rows);
-        counter!(COMPACTION_BYTES_READ).increment(merged.bytes_read);
-        counter!(COMPACTION_BYTES_WRITTEN).increment(merged.bytes_written);
-        counter!(COMPACTION_FILES).increment(merged.files);
-        let mut done = self.0.lock();
-        done.merges += 1;
-        done.files_merged += merged.files;
-        done.rows_merged += merged.rows;
-        done.merge_bytes_read += merged.bytes_read;
-        done.merge_bytes_written += merged.bytes_written;
+        histogram!(COMPACTION_SECONDS).record(duration);
+        counter!(COMPACTION_ROWS).increment(stats.rows);
+        counter!(COMPACTION_BYTES_READ).increment(stats.bytes_read);
+        counter!(COMPACTION_BYTES_WRITTEN).increment(stats.bytes_written);
+        counter!(COMPACTION_FILES).increment(stats.files);
+        let mut totals = self.0.lock();
+        totals.compactions += 1;
+        totals.files_compacted += stats.files;
+        totals.rows_compacted += stats.rows;
+        totals.compaction_bytes_read += stats.bytes_read;
+        totals.compaction_bytes_written += stats.bytes_written;
     }
 
     /// Counts a failed compaction.
-    pub fn merge_failed(&self) {
+    pub fn record_compaction_failure(&self) {
         counter!(COMPACTION_ERRORS).increment(1);
-        self.0.lock().merges_failed += 1;
+        self.0.lock().compactions_failed += 1;
     }
 
     /// Sets the number of files in excess of the necessary number.
-    pub fn owes(&self, files: u64) {
+    pub fn set_compaction_debt(&self, files: u64) {
         gauge!(COMPACTION_DEBT).set(files as f64);
         self.0.lock().debt_files = files;
     }
 }
 
 /// Records a group of entries that was appended to the WAL.
-pub(crate) fn wal_commit(entries: usize, bytes: usize, took: Duration, stored: bool) {
-    if !stored {
+pub(crate) fn wal_commit(entries: usize, bytes: usize, duration: Duration, succeeded: bool) {
+    if !succeeded {
         counter!(WAL_ERRORS).increment(1);
         return;
     }
     counter!(WAL_APPENDS).increment(entries as u64);
     counter!(WAL_BYTES).increment(bytes as u64);
-    histogram!(WAL_COMMIT_SECONDS).record(took);
+    histogram!(WAL_COMMIT_SECONDS).record(duration);
     histogram!(WAL_COMMIT_ENTRIES).record(entries as f64);
 }
 
 /// Counts a write that was rejected because the memtables are full.
-pub(crate) fn write_refused() {
-    counter!(WRITES_REFUSED).increment(1);
+pub(crate) fn write_rejected() {
+    counter!(WRITES_REJECTED).increment(1);
 }
 
 /// Records a completed flush.
-pub(crate) fn flush(took: Duration, succeeded: bool) {
+pub(crate) fn flush(duration: Duration, succeeded: bool) {
     counter!(FLUSH_RUNS).increment(1);
-    histogram!(FLUSH_SECONDS).record(took);
+    histogram!(FLUSH_SECONDS).record(duration);
     if !succeeded {
         counter!(FLUSH_ERRORS).increment(1);
     }
@@ -149,7 +149,7 @@ pub(crate) fn flush(took: Duration, succeeded: bool) {
 
 /// The amounts that a compaction read and wrote.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Merged {
+pub(crate) struct CompactionStats {
     pub files: u64,
     /// Rows written.
     pub rows: u64,

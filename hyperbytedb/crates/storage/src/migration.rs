@@ -17,22 +17,24 @@ pub use crate::catalog::migration::{
     PrivilegeEdit, RunRecord, SourceLink, VerifiedRange,
 };
 pub use crate::clock::migrated::MigrationVersions;
-pub use compare::{Comparison, FieldMatches, Finding, Outcome};
+pub use compare::{BatchComparison, FieldFinding, FieldMatches, ValueOutcome};
 pub(crate) use compare::{compare, surplus};
 pub use digests::OriginDigests;
 pub(crate) use digests::{digests, has_later_copies};
 
-use crate::anti_entropy::PORTION;
+use crate::anti_entropy::CHUNK_LIMITS;
 use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
 use crate::error::Result;
-use crate::read::series_walk::{KeyOf, KeyTest, Portion, SeriesWalk, Walk};
+use crate::read::series_merge::{
+    KeyFilter, MergedBatch, SeriesKeyFn, SeriesMergeSpec, SeriesMerger,
+};
 use crate::state::EngineState;
 use crate::table::Table;
 
 /// The points that are verified together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Scope {
+pub struct VerifyScope {
     pub database: String,
     pub policy: String,
     /// Nanoseconds since 1970, both ends included.
@@ -54,10 +56,10 @@ enum ValueOrigin {
 
 /// The boundaries between the origins of values.
 #[derive(Debug, Clone, Copy)]
-struct Origins(Option<(MigrationVersions, Version)>);
+struct OriginClassifier(Option<(MigrationVersions, Version)>);
 
-impl Origins {
-    fn new(state: &EngineState, scope: &Scope) -> Self {
+impl OriginClassifier {
+    fn new(state: &EngineState, scope: &VerifyScope) -> Self {
         let schema = state.schema.read();
         Self(
             schema
@@ -68,7 +70,7 @@ impl Origins {
         )
     }
 
-    fn origin(self, version: Version) -> ValueOrigin {
+    fn classify(self, version: Version) -> ValueOrigin {
         match self.0 {
             Some((range, source)) if range.contains(version) && version <= source => {
                 ValueOrigin::Migrated
@@ -80,7 +82,7 @@ impl Origins {
 }
 
 /// The tables of a scope's policy.
-fn tables(state: &EngineState, scope: &Scope) -> Result<Vec<Arc<Table>>> {
+fn tables(state: &EngineState, scope: &VerifyScope) -> Result<Vec<Arc<Table>>> {
     let schema = state.schema.read();
     schema
         .database(&scope.database)?
@@ -91,7 +93,7 @@ fn tables(state: &EngineState, scope: &Scope) -> Result<Vec<Arc<Table>>> {
 }
 
 /// Returns true if a file with points of a scope is missing or truncated.
-pub(crate) fn has_lost_files(state: &EngineState, scope: &Scope) -> Result<bool> {
+pub(crate) fn has_lost_files(state: &EngineState, scope: &VerifyScope) -> Result<bool> {
     let tables = tables(state, scope)?;
     let files = tables.iter().flat_map(|table| table.files());
     let mut files =
@@ -100,12 +102,12 @@ pub(crate) fn has_lost_files(state: &EngineState, scope: &Scope) -> Result<bool>
 }
 
 /// Visits the rows of a table in files and in memory, series by series.
-fn visit_portions(
+fn visit_chunks(
     state: &EngineState,
     table: &Table,
     time: (i64, i64),
-    wants: Option<KeyTest<'_>>,
-    visit: &mut dyn FnMut(Portion, &[ColumnDef]),
+    key_filter: Option<KeyFilter<'_>>,
+    visit: &mut dyn FnMut(MergedBatch, &[ColumnDef]),
 ) -> Result<()> {
     let overlaps = |first: i64, last: i64| first <= time.1 && last >= time.0;
     let inner = table.read();
@@ -122,32 +124,34 @@ fn visit_portions(
     if files.is_empty() && runs.is_empty() {
         return Ok(());
     }
-    let stones = inner.tombstones.iter().filter(|stone| {
-        files.iter().any(|file| stone.concerns_file(file))
-            || runs.iter().any(|run| stone.concerns_run(run))
+    let applicable = inner.tombstones.iter().filter(|tombstone| {
+        files.iter().any(|file| tombstone.applies_to_file(file))
+            || runs.iter().any(|run| tombstone.applies_to_run(run))
     });
-    let tombstones: Vec<_> = stones.map(|resolved| resolved.stone.clone()).collect();
+    let tombstones: Vec<_> = applicable
+        .map(|resolved| resolved.definition.clone())
+        .collect();
     let columns = inner.columns.clone();
     drop(inner);
 
     let key = |id| table.read().series.key(id).to_vec();
     let runs: Vec<_> = runs
         .iter()
-        .map(|run| (run.rows.as_ref(), &key as KeyOf<'_>))
+        .map(|run| (run.rows.as_ref(), &key as SeriesKeyFn<'_>))
         .collect();
-    let mut walk = SeriesWalk::new(Walk {
+    let mut walk = SeriesMerger::new(SeriesMergeSpec {
         data: &state.data,
         files: &files,
         runs: &runs,
-        wants,
+        filter: key_filter,
         columns: &columns,
         tombstones: &tombstones,
         time,
-        rows_max: PORTION.0,
-        bytes_max: PORTION.1,
+        max_rows: CHUNK_LIMITS.0,
+        max_bytes: CHUNK_LIMITS.1,
     })?;
-    while let Some(portion) = walk.next_portion()? {
-        visit(portion, &columns);
+    while let Some(chunk) = walk.next_batch()? {
+        visit(chunk, &columns);
     }
     Ok(())
 }

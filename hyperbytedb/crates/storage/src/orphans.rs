@@ -10,13 +10,13 @@ use std::fs::File;
 use std::time::{Duration, SystemTime};
 
 use crate::error::{Result, StorageError};
-use crate::files::{AWAY, LocalStore};
+use crate::files::{EVICTED_SUFFIX, LocalStore};
 use crate::state::EngineState;
 
 /// The ending of an orphaned file that is kept for a while.
-pub const ASIDE: &str = ".orphan";
+pub const ORPHAN_SUFFIX: &str = ".orphan";
 /// The time for which it is kept.
-const KEPT: Duration = Duration::from_secs(3 * 24 * 3600);
+const ORPHAN_RETENTION: Duration = Duration::from_secs(3 * 24 * 3600);
 
 /// Scans the data directory at startup. Removes unfinished files, and also all other orphaned files if the catalog is
 /// known to be complete; otherwise renames those. Files in `garbage` are removed separately.
@@ -24,61 +24,61 @@ const KEPT: Duration = Duration::from_secs(3 * 24 * 3600);
 /// # Errors
 /// When the directory cannot be read or changed.
 pub(crate) fn sweep(state: &EngineState, garbage: &HashSet<String>) -> Result<()> {
-    let mut named = HashSet::new();
+    let mut cataloged = HashSet::new();
     for table in state.tables() {
-        named.extend(table.read().files.iter().map(|file| file.path.clone()));
+        cataloged.extend(table.read().files.iter().map(|file| file.path.clone()));
     }
     let store = state.data.store();
-    let is_whole = state.catalog.is_whole();
-    let mut aside = Vec::new();
+    let is_complete = state.catalog.is_complete();
+    let mut orphans = Vec::new();
     for path in store.list()? {
-        if path.ends_with(ASIDE) {
-            aside.push(path);
+        if path.ends_with(ORPHAN_SUFFIX) {
+            orphans.push(path);
             continue;
         }
         // A file that is only in a bucket leaves a small file here, and cached blocks of its data.
-        let file = path.strip_suffix(AWAY).unwrap_or(&path);
+        let file = path.strip_suffix(EVICTED_SUFFIX).unwrap_or(&path);
         let is_unfinished = file.ends_with(".parquet.tmp") || file.ends_with(".part");
-        if named.contains(file)
+        if cataloged.contains(file)
             || garbage.contains(file)
             || !is_unfinished && !file.ends_with(".parquet")
         {
             continue;
         }
         // A catalog with all its records proves that it never named the file, or has dropped it.
-        if is_unfinished || is_whole {
+        if is_unfinished || is_complete {
             tracing::info!(path, "removed a file left behind by a crash");
             store.remove(&path)?;
             continue;
         }
         tracing::error!(
             path,
-            "file is not in the catalog: keeping it as *{ASIDE} for three days"
+            "file is not in the catalog: keeping it as *{ORPHAN_SUFFIX} for three days"
         );
-        aside.push(put_aside(state, store, &path)?);
+        orphans.push(rename_as_orphan(state, store, &path)?);
     }
-    *state.inventory.orphans.lock() = aside;
+    *state.inventory.orphans.lock() = orphans;
     expire(state)?;
     store.remove_empty_directories();
     Ok(())
 }
 
 fn system_time(time_ns: i64) -> SystemTime {
-    let since = Duration::from_nanos(u64::try_from(time_ns).unwrap_or(0));
-    SystemTime::UNIX_EPOCH + since
+    let since_epoch = Duration::from_nanos(u64::try_from(time_ns).unwrap_or(0));
+    SystemTime::UNIX_EPOCH + since_epoch
 }
 
 /// Renames an orphaned file and sets its modification time, from which the time it is kept is counted.
-fn put_aside(state: &EngineState, store: &LocalStore, path: &str) -> Result<String> {
-    let aside = format!("{path}{ASIDE}");
-    let (from, to) = (store.path(path), store.path(&aside));
+fn rename_as_orphan(state: &EngineState, store: &LocalStore, path: &str) -> Result<String> {
+    let orphan_path = format!("{path}{ORPHAN_SUFFIX}");
+    let (from, to) = (store.path(path), store.path(&orphan_path));
     File::options()
         .write(true)
         .open(&from)
         .and_then(|file| file.set_modified(system_time(state.clock.now_ns())))
         .and_then(|()| std::fs::rename(&from, to))
         .map_err(|error| StorageError::io("cannot rename orphaned file", from, error))?;
-    Ok(aside)
+    Ok(orphan_path)
 }
 
 /// Removes orphaned files that were kept for long enough, if the clock is trusted.
@@ -94,11 +94,14 @@ pub(crate) fn expire(state: &EngineState) -> Result<()> {
         return Ok(());
     };
     let store = state.data.store();
-    let is_over = |path: &String| {
-        let written = std::fs::metadata(store.path(path)).and_then(|found| found.modified());
-        written.is_ok_and(|written| now.duration_since(written).is_ok_and(|age| age >= KEPT))
+    let is_expired = |path: &String| {
+        let modified = std::fs::metadata(store.path(path)).and_then(|metadata| metadata.modified());
+        modified.is_ok_and(|modified| {
+            now.duration_since(modified)
+                .is_ok_and(|age| age >= ORPHAN_RETENTION)
+        })
     };
-    for path in orphans.iter().filter(|path| is_over(path)) {
+    for path in orphans.iter().filter(|path| is_expired(path)) {
         tracing::warn!(
             path,
             "removed a file that has not been in the catalog for three days"

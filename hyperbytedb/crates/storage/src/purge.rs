@@ -5,12 +5,12 @@ use crossbeam_channel::Receiver;
 use crate::catalog::CatalogTransaction;
 use crate::catalog::file::FileEntry;
 use crate::error::Result;
-use crate::files::Purge;
+use crate::files::PurgeMessage;
 use crate::state::EngineState;
 
 /// Removes files until told to stop. The next start finds the remaining ones in the catalog.
-pub(crate) fn purge_loop(state: &EngineState, files: &Receiver<Purge>) {
-    while let Ok(Purge::File(file)) = files.recv() {
+pub(crate) fn purge_loop(state: &EngineState, files: &Receiver<PurgeMessage>) {
+    while let Ok(PurgeMessage::File(file)) = files.recv() {
         if let Err(error) = purge(state, &file) {
             tracing::warn!(%error, "cannot remove file; it stays until the next start");
         }

@@ -14,9 +14,9 @@ use crate::state::EngineState;
 use crate::table::Table;
 
 /// The error of Linux for an unreadable sector (`EIO`).
-const DISK_FAILED: i32 = 5;
+const EIO: i32 = 5;
 /// The file name suffix of a quarantined file.
-const ENDING: &str = ".damaged";
+const QUARANTINE_SUFFIX: &str = ".damaged";
 
 /// At startup, finds files that are missing or have the wrong length. In a cluster they are quarantined; a standalone
 /// node only records the corruption.
@@ -33,8 +33,8 @@ pub(crate) fn check_lengths(state: &EngineState) -> Result<()> {
         let files = table.read().files.clone();
         for file in files {
             match state.data.check_length(&file) {
-                Err(error) if state.replication.feed.is_some() => {
-                    put_aside(state, &table, &file, &error.to_string())?;
+                Err(error) if state.replication.source.is_some() => {
+                    quarantine_file(state, &table, &file, &error.to_string())?;
                 }
                 _ => {}
             }
@@ -50,7 +50,7 @@ fn check_mounted(state: &EngineState) -> Result<()> {
         .map_err(|error| StorageError::io("cannot list directory", &root, error))?;
     match entries.next() {
         Some(_) => Ok(()),
-        None => Err(StorageError::NoFiles { path: root }),
+        None => Err(StorageError::EmptyDataDirectory { path: root }),
     }
 }
 
@@ -61,7 +61,7 @@ fn check_mounted(state: &EngineState) -> Result<()> {
 pub(crate) fn verify(state: &EngineState, file: &FileHandle) -> Result<()> {
     if !state.inventory.digests.is_verified(file.id) {
         state.data.verify(file)?;
-        state.inventory.digests.note_verified(file.id);
+        state.inventory.digests.mark_verified(file.id);
     }
     Ok(())
 }
@@ -69,9 +69,9 @@ pub(crate) fn verify(state: &EngineState, file: &FileHandle) -> Result<()> {
 /// Returns true if a file is gone or the disk cannot read it. Other errors, for instance a lack of memory, are
 /// temporary.
 fn is_lost(path: &Path) -> bool {
-    let read = File::open(path).and_then(|mut file| io::copy(&mut file, &mut io::sink()));
-    let of_disk = |error: &io::Error| error.raw_os_error() == Some(DISK_FAILED);
-    read.is_err_and(|error| error.kind() == io::ErrorKind::NotFound || of_disk(&error))
+    let result = File::open(path).and_then(|mut file| io::copy(&mut file, &mut io::sink()));
+    let is_disk_error = |error: &io::Error| error.raw_os_error() == Some(EIO);
+    result.is_err_and(|error| error.kind() == io::ErrorKind::NotFound || is_disk_error(&error))
 }
 
 /// Quarantines the file that an error reports as damaged, if it belongs to the table and is lost. A file that merely
@@ -79,39 +79,45 @@ fn is_lost(path: &Path) -> bool {
 ///
 /// # Errors
 /// When the catalog cannot be written, or the data directory is empty.
-pub(crate) fn put_aside_named(
+pub(crate) fn quarantine_failed_file(
     state: &EngineState,
     table: &Arc<Table>,
     error: &StorageError,
 ) -> Result<()> {
-    let is_meant = |file: &&Arc<FileHandle>| error.path() == Some(&*state.data.local_path(file));
-    let named = table.read().files.iter().find(is_meant).cloned();
+    let matches_error =
+        |file: &&Arc<FileHandle>| error.path() == Some(&*state.data.local_path(file));
+    let failed_file = table.read().files.iter().find(matches_error).cloned();
     let is_lost = |file: &Arc<FileHandle>| match error {
-        StorageError::Damaged { .. } => true,
+        StorageError::CorruptFile { .. } => true,
         // A bucket that does not answer now still has the file.
-        StorageError::Io { path, .. } => !state.data.is_away(file) && is_lost(path),
+        StorageError::Io { path, .. } => !state.data.is_evicted(file) && is_lost(path),
         _ => false,
     };
-    let named = named.filter(is_lost);
-    if named.is_some() {
+    let failed_file = failed_file.filter(is_lost);
+    if failed_file.is_some() {
         check_mounted(state)?;
     }
-    match named {
-        Some(file) => put_aside(state, table, &file, &error.to_string()),
+    match failed_file {
+        Some(file) => quarantine_file(state, table, &file, &error.to_string()),
         None => Ok(()),
     }
 }
 
-fn put_aside(state: &EngineState, table: &Table, file: &FileHandle, reason: &str) -> Result<()> {
+fn quarantine_file(
+    state: &EngineState,
+    table: &Table,
+    file: &FileHandle,
+    reason: &str,
+) -> Result<()> {
     tracing::error!(
         file = file.path,
         reason,
         "file quarantined; its data will be fetched from other nodes"
     );
     let path = state.data.local_path(file);
-    let mut aside = path.clone().into_os_string();
-    aside.push(ENDING);
-    match std::fs::rename(&path, aside) {
+    let mut quarantine_path = path.clone().into_os_string();
+    quarantine_path.push(QUARANTINE_SUFFIX);
+    match std::fs::rename(&path, quarantine_path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             return Err(StorageError::io("cannot rename file", path, error));
         }
@@ -123,13 +129,13 @@ fn put_aside(state: &EngineState, table: &Table, file: &FileHandle, reason: &str
         return Ok(());
     }
     let mut changes = CatalogTransaction::default();
-    changes.forget_file(&table.stored, file);
+    changes.remove_file_entry(&table.stored_name, file);
     // The node must sync before it serves queries again, since its results would be incomplete.
     changes.syncing(true);
     state.catalog.commit(changes)?;
     table.write().files.retain(|other| other.id != file.id);
     state.replication.syncing.store(true, Ordering::Relaxed);
-    state.data.forget(file);
-    crate::metrics::file_put_aside();
+    state.data.release(file);
+    crate::metrics::file_quarantined();
     Ok(())
 }

@@ -29,7 +29,7 @@
 //!   decoding the same pages again for every slice of time. Queries use it where they can.
 //! - `ReadView::merge_slice` takes all selected series for a slice of time. It is the fallback for windows without
 //!   files, for very long series, and for many small files.
-//! - `series_walk` streams sources of any size in the order of series keys, which is the order in which files are
+//! - `series_merge` streams sources of any size in the order of series keys, which is the order in which files are
 //!   written. Compaction and anti-entropy use it.
 //!
 //! Values are stored, merged and compared in the type in which they were written. The cast to a declared type comes
@@ -41,6 +41,6 @@ pub mod file_part;
 pub mod merge_part;
 mod overlap;
 pub mod run_part;
-pub mod series_walk;
+pub mod series_merge;
 pub mod series_with_points;
 pub mod view;

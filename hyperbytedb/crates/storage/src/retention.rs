@@ -5,4 +5,4 @@
 mod expire;
 pub(crate) mod worker;
 
-pub(crate) use expire::{Gone, expire};
+pub(crate) use expire::{RemovalScope, expire};

@@ -35,9 +35,9 @@ pub struct Rows {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Versions {
     /// All rows of one write.
-    One(Version),
+    Uniform(Version),
     /// For each row the highest version that it was merged from.
-    Each(Vec<Version>),
+    PerRow(Vec<Version>),
 }
 
 /// One field of one type.
@@ -52,7 +52,7 @@ pub struct Column {
 
 /// The type of the array that holds values of a field.
 #[must_use]
-pub fn data_type_of(field_type: FieldType) -> DataType {
+pub fn arrow_type(field_type: FieldType) -> DataType {
     match field_type {
         FieldType::Float => DataType::Float64,
         FieldType::Integer => DataType::Int64,
@@ -86,8 +86,8 @@ impl Rows {
     #[must_use]
     pub fn version(&self, row: usize) -> Version {
         match &self.versions {
-            Versions::One(version) => *version,
-            Versions::Each(versions) => versions[row],
+            Versions::Uniform(version) => *version,
+            Versions::PerRow(versions) => versions[row],
         }
     }
 
@@ -106,37 +106,37 @@ impl Rows {
         self.columns
             .binary_search_by_key(&id, |column| column.id)
             .ok()
-            .map(|at| &self.columns[at])
+            .map(|index| &self.columns[index])
     }
 
     /// The wanted columns or all, in the order of their numbers.
     pub(crate) fn select_columns(
         &self,
-        wanted: Option<&[ColumnId]>,
+        projection: Option<&[ColumnId]>,
     ) -> impl Iterator<Item = &Column> {
-        let wanted: Option<Cow<'_, [ColumnId]>> = wanted.map(|ids| {
+        let projection: Option<Cow<'_, [ColumnId]>> = projection.map(|ids| {
             let mut ids = Cow::Borrowed(ids);
             if !ids.is_sorted() {
                 ids.to_mut().sort_unstable();
             }
             ids
         });
-        let is_wanted = move |id| {
-            wanted
+        let is_projected = move |id| {
+            projection
                 .as_ref()
                 .is_none_or(|ids| ids.binary_search(&id).is_ok())
         };
         self.columns
             .iter()
-            .filter(move |column| is_wanted(column.id))
+            .filter(move |column| is_projected(column.id))
     }
 
     /// The lowest and highest version of any value.
     #[must_use]
     pub fn version_bounds(&self) -> (Version, Version) {
         let (mut low, high) = match &self.versions {
-            Versions::One(version) => (*version, *version),
-            Versions::Each(versions) => (
+            Versions::Uniform(version) => (*version, *version),
+            Versions::PerRow(versions) => (
                 versions.iter().copied().min().unwrap_or_default(),
                 versions.iter().copied().max().unwrap_or_default(),
             ),
@@ -171,8 +171,8 @@ impl Rows {
             })
             .sum();
         let versions = match &self.versions {
-            Versions::One(_) => 0,
-            Versions::Each(versions) => versions.len() * 8,
+            Versions::Uniform(_) => 0,
+            Versions::PerRow(versions) => versions.len() * 8,
         };
         self.len() * 12 + versions + columns + 256
     }
@@ -180,11 +180,11 @@ impl Rows {
     /// The size of the rows' data in bytes, regardless of buffers shared with other rows.
     #[must_use]
     pub fn data_bytes(&self) -> usize {
-        let of = |column: &Column| {
+        let column_bytes = |column: &Column| {
             let data = column.values.to_data();
             data.get_slice_memory_size().unwrap_or(0)
         };
-        self.len() * 12 + self.columns.iter().map(of).sum::<usize>()
+        self.len() * 12 + self.columns.iter().map(column_bytes).sum::<usize>()
     }
 
     /// The series in the order of the rows, each with its rows.
@@ -202,13 +202,14 @@ impl Rows {
             let rest = &self.series[from..rows.end];
             let series = *rest.first()?;
             // Ranges are short or very long, so the end is searched in growing steps.
-            let mut reach = 1;
-            while reach < rest.len() && rest[reach] == series {
-                reach *= 2;
+            let mut step = 1;
+            while step < rest.len() && rest[step] == series {
+                step *= 2;
             }
-            let sure = reach / 2;
-            let unsure = &rest[sure..reach.min(rest.len())];
-            let rows = from..from + sure + unsure.partition_point(|other| *other == series);
+            let confirmed = step / 2;
+            let candidates = &rest[confirmed..step.min(rest.len())];
+            let rows =
+                from..from + confirmed + candidates.partition_point(|other| *other == series);
             from = rows.end;
             Some((series, rows))
         })
@@ -217,33 +218,37 @@ impl Rows {
     /// The rows of some sorted, disjoint ranges, with all columns, or with the wanted ones that have a value
     /// in these rows. Contiguous rows are not copied.
     #[must_use]
-    pub fn ranges(&self, ranges: &[Range<usize>], wanted: Option<&[ColumnId]>) -> Rows {
-        match ranges {
-            [] => self.slice(0..0, wanted),
-            [range] => self.slice(range.clone(), wanted),
+    pub fn take_ranges(
+        &self,
+        take_ranges: &[Range<usize>],
+        projection: Option<&[ColumnId]>,
+    ) -> Rows {
+        match take_ranges {
+            [] => self.slice(0..0, projection),
+            [range] => self.slice(range.clone(), projection),
             ranges => {
                 let rows = ranges.iter().cloned().flatten();
-                let places: Vec<u32> = rows.map(|row| row as u32).collect();
-                self.take(&places, wanted)
+                let indices: Vec<u32> = rows.map(|row| row as u32).collect();
+                self.take(&indices, projection)
             }
         }
     }
 
     /// The rows of some ranges in any order, one after the other.
     #[must_use]
-    pub fn in_order(&self, ranges: &[Range<usize>]) -> Rows {
+    pub fn take_unsorted_ranges(&self, ranges: &[Range<usize>]) -> Rows {
         match ranges.is_sorted_by_key(|range| range.start) {
-            true => self.ranges(ranges, None),
+            true => self.take_ranges(ranges, None),
             false => {
                 let rows = ranges.iter().cloned().flatten();
-                let places: Vec<u32> = rows.map(|row| row as u32).collect();
-                self.take(&places, None)
+                let indices: Vec<u32> = rows.map(|row| row as u32).collect();
+                self.take(&indices, None)
             }
         }
     }
 
-    fn slice(&self, range: Range<usize>, wanted: Option<&[ColumnId]>) -> Rows {
-        let columns = self.select_columns(wanted).filter_map(|column| {
+    fn slice(&self, range: Range<usize>, projection: Option<&[ColumnId]>) -> Rows {
+        let columns = self.select_columns(projection).filter_map(|column| {
             let values = column.values.slice(range.start, range.len());
             if values.null_count() == values.len() && !values.is_empty() {
                 return None;
@@ -260,22 +265,25 @@ impl Rows {
             series: self.series[range.clone()].to_vec(),
             times: self.times[range.clone()].to_vec(),
             versions: match &self.versions {
-                Versions::One(version) => Versions::One(*version),
-                Versions::Each(versions) => Versions::Each(versions[range.clone()].to_vec()),
+                Versions::Uniform(version) => Versions::Uniform(*version),
+                Versions::PerRow(versions) => Versions::PerRow(versions[range.clone()].to_vec()),
             },
             columns: columns.collect(),
         }
     }
 
-    /// The rows at `places`, in that order, with all columns or the wanted ones. Columns without a value in these rows
+    /// The rows at `positions`, in that order, with all columns or the wanted ones. Columns without a value in these rows
     /// are left out.
     #[must_use]
-    pub fn take(&self, places: &[u32], wanted: Option<&[ColumnId]>) -> Rows {
-        let indices = UInt32Array::from(places.to_vec());
+    pub fn take(&self, positions: &[u32], projection: Option<&[ColumnId]>) -> Rows {
+        let indices = UInt32Array::from(positions.to_vec());
         let pick = |versions: &Vec<Version>| -> Vec<Version> {
-            places.iter().map(|row| versions[*row as usize]).collect()
+            positions
+                .iter()
+                .map(|row| versions[*row as usize])
+                .collect()
         };
-        let columns = self.select_columns(wanted).filter_map(|column| {
+        let columns = self.select_columns(projection).filter_map(|column| {
             // `take` fails only for indices outside of the array, and these are inside.
             let values = take(&column.values, &indices, None).ok()?;
             (values.null_count() < values.len()).then(|| Column {
@@ -285,14 +293,17 @@ impl Rows {
             })
         });
         Rows {
-            series: places
+            series: positions
                 .iter()
                 .map(|row| self.series[*row as usize])
                 .collect(),
-            times: places.iter().map(|row| self.times[*row as usize]).collect(),
+            times: positions
+                .iter()
+                .map(|row| self.times[*row as usize])
+                .collect(),
             versions: match &self.versions {
-                Versions::One(version) => Versions::One(*version),
-                Versions::Each(versions) => Versions::Each(pick(versions)),
+                Versions::Uniform(version) => Versions::Uniform(*version),
+                Versions::PerRow(versions) => Versions::PerRow(pick(versions)),
             },
             columns: columns.collect(),
         }
@@ -318,7 +329,7 @@ mod tests {
         Rows {
             series: vec![1, 1, 1, 2, 2],
             times: vec![10, 20, 30, 10, 20],
-            versions: Versions::Each((1..=5).map(Version).collect()),
+            versions: Versions::PerRow((1..=5).map(Version).collect()),
             columns: vec![Column {
                 id: 7,
                 values: Arc::new(values),
@@ -327,33 +338,36 @@ mod tests {
         }
     }
 
-    /// `ranges` returns the same as `take` for the same rows.
+    /// `take_ranges` returns the same as `take` for the same rows.
     #[test]
-    fn ranges_are_rows_taken_one_by_one() {
+    fn take_ranges_matches_take() {
         let rows = rows();
         for bounds in [&[][..], &[(1, 4)], &[(0, 2)], &[(0, 1), (2, 5)]] {
             let ranges: Vec<Range<usize>> = bounds.iter().map(|(from, to)| *from..*to).collect();
-            let places: Vec<u32> = ranges
+            let indices: Vec<u32> = ranges
                 .iter()
                 .cloned()
                 .flatten()
-                .map(|at| at as u32)
+                .map(|row| row as u32)
                 .collect();
-            let (one, other) = (
-                rows.ranges(&ranges, Some(&[7])),
-                rows.take(&places, Some(&[7])),
+            let (by_ranges, by_indices) = (
+                rows.take_ranges(&ranges, Some(&[7])),
+                rows.take(&indices, Some(&[7])),
             );
-            assert_eq!((&one.series, &one.times), (&other.series, &other.times));
-            assert_eq!(one.versions, other.versions);
+            assert_eq!(
+                (&by_ranges.series, &by_ranges.times),
+                (&by_indices.series, &by_indices.times)
+            );
+            assert_eq!(by_ranges.versions, by_indices.versions);
             let values = |rows: &Rows| rows.column(7).map(|column| column.values.clone());
-            if !places.is_empty() {
-                assert_eq!(values(&one), values(&other), "{ranges:?}");
+            if !indices.is_empty() {
+                assert_eq!(values(&by_ranges), values(&by_indices), "{ranges:?}");
             }
         }
     }
 
     #[test]
-    fn ranges_of_series_are_the_chunks_of_one_series() {
+    fn by_series_yields_one_range_per_series() {
         for lengths in [vec![], vec![1], vec![1, 2, 1], vec![7, 64, 1, 100]] {
             let series = lengths.iter().enumerate();
             let series: Vec<SeriesId> = series
@@ -362,19 +376,19 @@ mod tests {
             let rows = Rows {
                 times: vec![0; series.len()],
                 series: series.clone(),
-                versions: Versions::One(Version(1)),
+                versions: Versions::Uniform(Version(1)),
                 columns: Vec::new(),
             };
             let expected = series
                 .chunk_by(|a, b| a == b)
                 .map(|part| (part[0], part.len()));
-            let found = rows.by_series().map(|(id, rows)| (id, rows.len()));
-            assert!(found.eq(expected), "{lengths:?}");
+            let actual = rows.by_series().map(|(id, rows)| (id, rows.len()));
+            assert!(actual.eq(expected), "{lengths:?}");
         }
     }
 
     #[test]
-    fn ranges_that_touch_are_one() {
+    fn push_range_joins_adjacent_ranges() {
         let mut ranges = Vec::new();
         for range in [0..2, 2..2, 2..3, 5..6] {
             push_range(&mut ranges, range);

@@ -12,17 +12,17 @@ use crate::state::EngineState;
 use crate::table::Table;
 
 /// The interval between searches for files that are due.
-const LOOK: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_secs(600);
 /// Bytes read per second, since others need the disk, too.
-const PACE: u64 = 32 << 20;
+const BYTES_PER_SECOND: u64 = 32 << 20;
 /// Spreads the scrub times of consecutive file ids over the week (Knuth's multiplicative hash).
-const SPREAD: u64 = 0x9E37_79B9_7F4A_7C15;
+const HASH_MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// Reads files when they are due, until told to stop.
 pub(crate) fn scrub_loop(state: &EngineState) {
     let mut last = state.clock.now_ns();
     while !state.scrub.is_stopped() {
-        state.scrub.wait(state.scrub.calls(), LOOK);
+        state.scrub.wait(state.scrub.generation(), POLL_INTERVAL);
         let now = state.clock.now_ns();
         scrub(state, (last, now));
         last = now;
@@ -32,32 +32,32 @@ pub(crate) fn scrub_loop(state: &EngineState) {
 /// Reads the files that were due within a range of time (nanoseconds, the start excluded); returns how many are
 /// corrupt.
 fn scrub(state: &EngineState, time: (i64, i64)) -> u64 {
-    let mut damaged = 0;
+    let mut corrupt_count = 0;
     for table in state.tables() {
         let files = table.read().files.clone();
-        for file in files.iter().filter(|file| has_turn(file.id, time)) {
+        for file in files.iter().filter(|file| is_due(file.id, time)) {
             if state.scrub.is_stopped() {
-                return damaged;
+                return corrupt_count;
             }
-            if state.data.is_away(file) {
+            if state.data.is_evicted(file) {
                 continue;
             }
-            damaged += u64::from(!is_well(state, &table, file));
-            let rest = Duration::from_secs_f64(file.bytes as f64 / PACE as f64);
-            state.scrub.wait(state.scrub.calls(), rest);
+            corrupt_count += u64::from(!scrub_file(state, &table, file));
+            let delay = Duration::from_secs_f64(file.bytes as f64 / BYTES_PER_SECOND as f64);
+            state.scrub.wait(state.scrub.generation(), delay);
         }
     }
-    damaged
+    corrupt_count
 }
 
-fn is_well(state: &EngineState, table: &Arc<Table>, file: &Arc<FileHandle>) -> bool {
-    let read = state.data.verify(file);
+fn scrub_file(state: &EngineState, table: &Arc<Table>, file: &Arc<FileHandle>) -> bool {
+    let result = state.data.verify(file);
     crate::metrics::file_scrubbed(file.bytes);
-    let Err(error) = read else {
+    let Err(error) = result else {
         return true;
     };
-    if state.replication.feed.is_some()
-        && let Err(error) = quarantine::put_aside_named(state, table, &error)
+    if state.replication.source.is_some()
+        && let Err(error) = quarantine::quarantine_failed_file(state, table, &error)
     {
         tracing::error!(file = file.path, %error, "cannot quarantine file");
     }
@@ -65,29 +65,32 @@ fn is_well(state: &EngineState, table: &Arc<Table>, file: &Arc<FileHandle>) -> b
 }
 
 /// Returns true if a file's weekly scrub time lies within a range of time.
-fn has_turn(id: u64, (after, until): (i64, i64)) -> bool {
-    let turn = (id.wrapping_mul(SPREAD) % WEEK_NS.unsigned_abs()).cast_signed();
-    let weeks = |time: i64| (time - turn).div_euclid(WEEK_NS);
+fn is_due(id: u64, (after, until): (i64, i64)) -> bool {
+    let offset = (id.wrapping_mul(HASH_MULTIPLIER) % WEEK_NS.unsigned_abs()).cast_signed();
+    let weeks = |time: i64| (time - offset).div_euclid(WEEK_NS);
     weeks(until) > weeks(after)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{EngineConfig, FeedConfig};
+    use crate::config::{EngineConfig, ReplicationConfig};
     use crate::engine::{Engine, WriteRequest};
-    use crate::wal::Origin;
+    use crate::wal::WriteOrigin;
     use points::line_protocol::{DecodeOptions, decode};
 
     /// An engine with a file in which one bit is flipped.
-    fn damaged(directory: &tempfile::TempDir, feed: Option<FeedConfig>) -> Engine {
+    fn engine_with_corrupt_file(
+        directory: &tempfile::TempDir,
+        replication: Option<ReplicationConfig>,
+    ) -> Engine {
         let config = EngineConfig {
-            feed,
+            replication,
             ..EngineConfig::in_directory(directory.path())
         };
         let engine = Engine::open(config).unwrap();
         engine
-            .change(&crate::catalog::change::Change::CreateDatabase {
+            .apply_change(&crate::catalog::change::SchemaChange::CreateDatabase {
                 name: "d".into(),
                 policy: None,
             })
@@ -96,7 +99,7 @@ mod tests {
             database: "d".into(),
             policy: None,
             batch: decode(b"m v=1 1\nm v=2 2", &DecodeOptions::default()).batch,
-            origin: Origin::Local,
+            origin: WriteOrigin::Local,
             returns_stored: false,
             options: Default::default(),
         });
@@ -114,34 +117,34 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_bit_is_found_and_a_cluster_fetches_what_was_there() {
+    fn scrub_detects_bit_flip_and_quarantines_in_cluster() {
         let directory = tempfile::tempdir().unwrap();
-        let engine = damaged(&directory, None);
+        let engine = engine_with_corrupt_file(&directory, None);
         assert_eq!(scrub(&engine.state, (0, WEEK_NS)), 1);
         // It is the only file.
         assert_eq!(scrub(&engine.state, (0, WEEK_NS)), 1);
         let directory = tempfile::tempdir().unwrap();
-        let engine = damaged(&directory, Some(FeedConfig::default()));
+        let engine = engine_with_corrupt_file(&directory, Some(ReplicationConfig::default()));
         assert_eq!(scrub(&engine.state, (0, WEEK_NS)), 1);
         assert!(engine.is_syncing());
         assert_eq!(scrub(&engine.state, (0, WEEK_NS)), 0);
     }
 
     #[test]
-    fn each_file_has_one_turn_a_week_and_turns_are_spread() {
+    fn files_are_due_once_a_week_and_spread_evenly() {
         let step = WEEK_NS / 100;
         for id in 1..1000 {
             let start = 1_700_000_000_000_000_000 + id * 977;
-            let looks = (0..100).map(|at| (start + at * step, start + (at + 1) * step));
-            let turns = looks.filter(|time| has_turn(id.cast_unsigned(), *time));
-            assert_eq!(turns.count(), 1, "{id}");
+            let polls = (0..100).map(|i| (start + i * step, start + (i + 1) * step));
+            let due_polls = polls.filter(|time| is_due(id.cast_unsigned(), *time));
+            assert_eq!(due_polls.count(), 1, "{id}");
         }
-        let in_an_hundredth = |from: i64| {
+        let due_in_step = |from: i64| {
             let time = (from, from + step);
-            (0..10_000).filter(|id| has_turn(*id, time)).count()
+            (0..10_000).filter(|id| is_due(*id, time)).count()
         };
-        assert!((50..200).contains(&in_an_hundredth(0)));
+        assert!((50..200).contains(&due_in_step(0)));
         // A clock that was set back causes no second read of a file.
-        assert!(!has_turn(1, (WEEK_NS, 0)));
+        assert!(!is_due(1, (WEEK_NS, 0)));
     }
 }

@@ -18,7 +18,7 @@ pub mod tag_index;
 mod tests;
 
 /// Bytes of dropped keys that are not worth freeing.
-const DROPPED_BYTES_MIN: usize = 1 << 20;
+const MIN_RECLAIM_BYTES: usize = 1 << 20;
 
 /// Numbers a series within its measurement, for as long as the process runs.
 pub type SeriesId = u32;
@@ -38,7 +38,7 @@ pub struct SeriesIndex {
     live: SeriesSet,
     tags: TagIndex,
     /// The number of dropped series.
-    drops: u64,
+    drop_count: u64,
     /// Dropped series that may still have rows in memory.
     dropped: SeriesSet,
     /// Bytes of keys of dropped series.
@@ -58,7 +58,7 @@ impl Default for SeriesIndex {
             hasher: FixedState::with_seed(seed),
             live: SeriesSet::new(),
             tags: TagIndex::default(),
-            drops: 0,
+            drop_count: 0,
             dropped: SeriesSet::new(),
             dropped_bytes: 0,
             persisted: 0,
@@ -109,7 +109,7 @@ fn take_text<'k>(rest: &mut &'k [u8]) -> Option<Cow<'k, str>> {
 }
 
 /// The tags of a key, in order. Of an invalid key, returns the tags that can be read.
-pub fn pairs(key: &[u8]) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
+pub fn tag_pairs(key: &[u8]) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
     let mut rest = key;
     std::iter::from_fn(move || Some((take_text(&mut rest)?, take_text(&mut rest)?)))
 }
@@ -117,7 +117,7 @@ pub fn pairs(key: &[u8]) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
 /// The tag set of a key. Of an invalid key, returns the tags that can be read.
 #[must_use]
 pub fn decode_key(bytes: &[u8]) -> TagSet {
-    let owned = pairs(bytes).map(|(key, value)| (key.into_owned(), value.into_owned()));
+    let owned = tag_pairs(bytes).map(|(key, value)| (key.into_owned(), value.into_owned()));
     TagSet(owned.collect())
 }
 
@@ -163,8 +163,8 @@ impl SeriesIndex {
     /// The value of one tag of a series, empty if it has none.
     #[must_use]
     pub fn tag(&self, id: SeriesId, key: &str) -> Cow<'_, str> {
-        let mut tags = pairs(self.key(id));
-        tags.find(|(own, _)| own == key)
+        let mut tags = tag_pairs(self.key(id));
+        tags.find(|(tag_key, _)| tag_key == key)
             .map_or(Cow::Borrowed(""), |(_, value)| value)
     }
 
@@ -173,7 +173,7 @@ impl SeriesIndex {
         if !self.live.remove(id) {
             return;
         }
-        self.drops += 1;
+        self.drop_count += 1;
         self.dropped.insert(id);
         let key = key_at(&self.keys, &self.ends, id);
         self.dropped_bytes += key.len();
@@ -209,8 +209,8 @@ impl SeriesIndex {
 
     /// The number of series dropped so far.
     #[must_use]
-    pub fn drops(&self) -> u64 {
-        self.drops
+    pub fn drop_count(&self) -> u64 {
+        self.drop_count
     }
 
     /// Dropped series that may still have rows in memory.
@@ -227,7 +227,7 @@ impl SeriesIndex {
     /// Returns true if dropped series take most of the memory for keys.
     #[must_use]
     pub fn has_many_dropped(&self) -> bool {
-        self.dropped_bytes > DROPPED_BYTES_MIN && self.dropped_bytes > self.keys.len() / 2
+        self.dropped_bytes > MIN_RECLAIM_BYTES && self.dropped_bytes > self.keys.len() / 2
     }
 
     /// Frees the keys of dropped series, which nobody may ask for any more. From then on each takes eight bytes.
@@ -251,7 +251,7 @@ impl SeriesIndex {
 
     /// The number of ids issued so far, including those of dropped series.
     #[must_use]
-    pub fn ids_given(&self) -> usize {
+    pub fn issued_ids(&self) -> usize {
         self.ends.len()
     }
 
@@ -305,7 +305,7 @@ mod key_tests {
     }
 
     #[test]
-    fn a_series_keeps_its_number_until_it_is_dropped() {
+    fn series_id_is_stable_until_dropped() {
         let mut index = SeriesIndex::default();
         let a = encode_key(&tags(&[("host", "a")]));
         let b = encode_key(&tags(&[("host", "b")]));
@@ -321,11 +321,11 @@ mod key_tests {
     }
 
     #[test]
-    fn keys_of_dropped_series_are_freed_and_the_others_stay() {
+    fn free_dropped_keeps_live_and_in_memory_keys() {
         let mut index = SeriesIndex::default();
-        let key = |at: usize| encode_key(&tags(&[("host", &format!("{at:0100}"))]));
-        for at in 0..30_000 {
-            index.insert(&key(at));
+        let key = |i: usize| encode_key(&tags(&[("host", &format!("{i:0100}"))]));
+        for i in 0..30_000 {
+            index.insert(&key(i));
         }
         for id in (0..30_000).filter(|id| id % 3 > 0) {
             index.drop_series(id);
@@ -336,8 +336,8 @@ mod key_tests {
         index.forget_dropped(&others);
         index.free_dropped();
         assert!(!index.has_many_dropped() && index.keys.len() < 10_002 * 110);
-        for at in (0..30_000).step_by(3).chain([1, 4]) {
-            assert_eq!(index.key(at as SeriesId), key(at));
+        for i in (0..30_000).step_by(3).chain([1, 4]) {
+            assert_eq!(index.key(i as SeriesId), key(i));
         }
         assert_eq!((index.find(&key(3)), index.find(&key(4))), (Some(3), None));
         assert_eq!(index.insert(&key(4)), (30_000, true));
@@ -346,7 +346,7 @@ mod key_tests {
 
     proptest! {
         #[test]
-        fn keys_round_trip_and_order_as_their_tags(
+        fn keys_round_trip_and_sort_like_tags(
             a in prop::collection::btree_map("[a-c\u{0}\u{1}é]{0,3}", "[a-c\u{0}\u{ff}]{0,3}", 0..4),
             b in prop::collection::btree_map("[a-c\u{0}\u{1}é]{0,3}", "[a-c\u{0}\u{ff}]{0,3}", 0..4),
         ) {

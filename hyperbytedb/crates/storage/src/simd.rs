@@ -29,8 +29,8 @@ pub fn position_of_extreme<T: Copy + PartialEq>(
     beats: impl Fn(T, T) -> bool,
 ) -> Option<usize> {
     if values.len() < LANES {
-        let better = |held: (usize, T), new: (usize, T)| {
-            select_unpredictable(beats(new.1, held.1), new, held)
+        let better = |best: (usize, T), candidate: (usize, T)| {
+            select_unpredictable(beats(candidate.1, best.1), candidate, best)
         };
         return Some(values.iter().copied().enumerate().reduce(better)?.0);
     }
@@ -42,7 +42,7 @@ pub fn position_of_extreme<T: Copy + PartialEq>(
             for chunk in values.as_chunks::<LANES>().0 {
                 if chunk
                     .iter()
-                    .fold(false, |found, value| found | (*value == best))
+                    .fold(false, |matched, value| matched | (*value == best))
                 {
                     break;
                 }
@@ -54,13 +54,13 @@ pub fn position_of_extreme<T: Copy + PartialEq>(
     // A leading NaN is never beaten, and equals nothing.
     Some(
         (from..values.len())
-            .find(|at| values[*at] == best)
+            .find(|index| values[*index] == best)
             .unwrap_or(0),
     )
 }
 
 fn extreme<T: Copy>(values: &[T], beats: impl Fn(T, T) -> bool) -> Option<T> {
-    let better = |held: T, value: &T| if beats(*value, held) { *value } else { held };
+    let better = |best: T, value: &T| if beats(*value, best) { *value } else { best };
     let (chunks, rest) = values.as_chunks::<LANES>();
     let best = rest.iter().fold(*values.first()?, better);
     if chunks.is_empty() {
@@ -88,8 +88,8 @@ pub fn mask<T: Copy>(values: &[T], matches: impl Fn(T) -> bool) -> Vec<u64> {
         || {
             for (word, chunk) in words.iter_mut().zip(values.chunks(64)) {
                 let bits = chunk.iter().enumerate();
-                *word = bits.fold(0, |word, (at, value)| {
-                    word | u64::from(matches(*value)) << at
+                *word = bits.fold(0, |word, (bit, value)| {
+                    word | u64::from(matches(*value)) << bit
                 });
             }
         },
@@ -117,16 +117,16 @@ mod tests {
         }
 
         #[test]
-        fn the_first_of_equal_extremes_is_found(values in vec(float(), 0..100)) {
-            let better = |held: usize, at: usize| if values[at] > values[held] { at } else { held };
+        fn position_of_extreme_returns_first_of_ties(values in vec(float(), 0..100)) {
+            let better = |best: usize, index: usize| if values[index] > values[best] { index } else { best };
             prop_assert_eq!(position_of_extreme(&values, |a, b| a > b), (0..values.len()).reduce(better));
         }
 
         #[test]
-        fn a_mask_has_the_bits_of_matching_values_only(values in vec(any::<i64>(), 0..200)) {
+        fn mask_sets_bits_of_matching_values_only(values in vec(any::<i64>(), 0..200)) {
             let words = mask(&values, |value| value > 0);
-            let set = (0..words.len() * 64).filter(|at| words[at / 64] >> (at % 64) & 1 == 1);
-            prop_assert!(set.eq((0..values.len()).filter(|at| values[*at] > 0)));
+            let set = (0..words.len() * 64).filter(|index| words[index / 64] >> (index % 64) & 1 == 1);
+            prop_assert!(set.eq((0..values.len()).filter(|index| values[*index] > 0)));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The state that all threads of the engine share.
 //!
-//! Take locks in this order: `Flush::running`, `Retention::running` or a compaction claim; `positions` or
-//! `Inventory::orphans`; `schema`; `series_bounds`; one table; any other lock. ARCHITECTURE.md has the details. No data
+//! Take locks in this order: `FlushState::running`, `RetentionState::running` or a compaction claim; `positions` or
+//! `FileInventory::orphans`; `schema`; `series_bounds`; one table; any other lock. ARCHITECTURE.md has the details. No data
 //! file is read or removed under `positions`, because every write waits for that lock.
 
 use std::sync::Arc;
@@ -16,21 +16,21 @@ use crate::catalog::applied::AppliedState;
 use crate::catalog::database::Policy;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::TableName;
-use crate::catalog::{Catalog, Identity, Position};
+use crate::catalog::{Catalog, CatalogIdentity, FlushPosition};
 use crate::clock::{HybridClock, MonotonicClock, Version};
 use crate::config::EngineConfig;
-use crate::disk::Disks;
+use crate::disk::DiskMonitor;
 use crate::error::Result;
 use crate::faults::FaultInjector;
 use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
-use crate::metrics::Work;
+use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
 use crate::table::Table;
 use crate::table::schema::Schema;
 use crate::table::series_bounds::SeriesBounds;
 use crate::wal::Wal;
-use crate::worker::Signal;
+use crate::worker::WorkerSignal;
 
 /// The positions of the WAL. These always hold: `truncated <= flushed <= visible` and `durable <= visible`. With an
 /// fsync for every write, `durable` equals `visible`.
@@ -41,7 +41,7 @@ pub struct Positions {
     /// The last entry that survives a power loss.
     pub durable: u64,
     /// The last entry that a client wrote to this node.
-    pub own: u64,
+    pub local: u64,
     /// The last entry whose points are all in files.
     pub flushed: u64,
     /// The last entry that was truncated.
@@ -55,16 +55,16 @@ mod inventory;
 mod replication;
 mod retention;
 
-pub(crate) use compaction::Compaction;
-pub(crate) use deletes::{Deletes, Unsettled, Watched};
-pub(crate) use flush::Flush;
-pub(crate) use inventory::Inventory;
-pub(crate) use replication::{OwnFeed, Replication};
-pub(crate) use retention::Retention;
+pub(crate) use compaction::CompactionState;
+pub(crate) use deletes::{DeleteQueue, PendingDelete, WatchedTable};
+pub(crate) use flush::FlushState;
+pub(crate) use inventory::FileInventory;
+pub(crate) use replication::{ReplicationSource, ReplicationState};
+pub(crate) use retention::RetentionState;
 
 /// Nanoseconds that points are kept beyond the time promised to continuous queries when they are planned. A query that
 /// runs past the end of a partition still finds all points it was planned for.
-pub(crate) const PLANNED_NS: i64 = 120_000_000_000;
+pub(crate) const PLANNING_GRACE_NS: i64 = 120_000_000_000;
 
 pub(crate) struct EngineState {
     pub config: EngineConfig,
@@ -74,30 +74,30 @@ pub(crate) struct EngineState {
     pub monotonic: Arc<dyn MonotonicClock>,
     pub catalog: Catalog,
     pub wal: Arc<Wal>,
-    pub identity: RwLock<Identity>,
+    pub identity: RwLock<CatalogIdentity>,
     /// Publishes the positions after each change.
-    pub watched: watch::Sender<Positions>,
-    pub replication: Replication,
+    pub positions_sender: watch::Sender<Positions>,
+    pub replication: ReplicationState,
     pub applied: AppliedState,
     pub data: Arc<DataFiles>,
-    pub inventory: Inventory,
+    pub inventory: FileInventory,
     /// The number of WAL entries that the last start could not read.
-    pub log_entries_lost: AtomicU64,
+    pub wal_entries_lost: AtomicU64,
     pub schema: RwLock<Schema>,
     /// Held during each group commit, each schema change and each freeze, so that these happen before or after a write,
     /// never in the middle.
     pub positions: Mutex<Positions>,
-    pub flush: Flush,
-    pub deletes: Deletes,
-    pub work: Work,
-    pub compaction: Compaction,
-    pub retention: Retention,
+    pub flush: FlushState,
+    pub deletes: DeleteQueue,
+    pub work: BackgroundCounters,
+    pub compaction: CompactionState,
+    pub retention: RetentionState,
     /// Stops the scrubber.
-    pub scrub: Signal,
-    pub disks: Disks,
+    pub scrub: WorkerSignal,
+    pub disks: DiskMonitor,
     pub series_bounds: SeriesBounds,
     /// Tables with runs to merge.
-    pub merges: Sender<Option<Arc<Table>>>,
+    pub merge_queue: Sender<Option<Arc<Table>>>,
 }
 
 impl EngineState {
@@ -107,12 +107,12 @@ impl EngineState {
     }
 
     /// Schedules a merge of the runs of each table, once per table.
-    pub fn merge_soon(&self, mut tables: Vec<Arc<Table>>) {
+    pub fn schedule_run_merges(&self, mut tables: Vec<Arc<Table>>) {
         tables.sort_unstable_by_key(Arc::as_ptr);
         tables.dedup_by(|a, b| Arc::ptr_eq(a, b));
         for table in tables {
             // A full queue only delays the merge to the next write.
-            let _later = self.merges.try_send(Some(table));
+            let _later = self.merge_queue.try_send(Some(table));
         }
     }
 
@@ -122,27 +122,27 @@ impl EngineState {
             .unflushed_bytes
             .fetch_add(run.bytes, Ordering::Relaxed);
         let has_full_tier = table.write().push_run(run);
-        let mut oldest = self.flush.oldest.lock();
+        let mut oldest = self.flush.oldest_unflushed.lock();
         if oldest.is_none() {
             *oldest = Some(self.monotonic.now());
         }
         has_full_tier
     }
 
-    /// The time elapsed since `then`.
-    pub fn since(&self, then: Instant) -> Duration {
-        self.monotonic.now().saturating_duration_since(then)
+    /// The time elapsed since `start`.
+    pub fn elapsed_since(&self, start: Instant) -> Duration {
+        self.monotonic.now().saturating_duration_since(start)
     }
 
     /// Adjusts the count of unflushed bytes after a change from `before` to `after`.
-    pub fn count_bytes(&self, before: usize, after: usize) {
+    pub fn adjust_unflushed_bytes(&self, before: usize, after: usize) {
         if after >= before {
             self.flush
                 .unflushed_bytes
                 .fetch_add(after - before, Ordering::Relaxed);
         } else {
-            let less = before - after;
-            let subtract = |bytes: usize| Some(bytes.saturating_sub(less));
+            let decrease = before - after;
+            let subtract = |bytes: usize| Some(bytes.saturating_sub(decrease));
             let _always = self.flush.unflushed_bytes.fetch_update(
                 Ordering::Relaxed,
                 Ordering::Relaxed,
@@ -153,21 +153,21 @@ impl EngineState {
 
     /// The table with a stored name, created if necessary. If its policy does not exist, the new table is marked as
     /// dropped.
-    pub fn table_or_new(&self, name: &TableName) -> Arc<Table> {
+    pub fn get_or_create_table(&self, name: &TableName) -> Arc<Table> {
         if let Some(table) = self.schema.read().stored_table(name) {
             return table.clone();
         }
         let mut schema = self.schema.write();
         let database = schema.stored_database(&name.database);
         match database.is_some_and(|database| database.policy(Some(&name.policy)).is_ok()) {
-            true => schema.table_or_new(name),
+            true => schema.get_or_create_table(name),
             // The policy was dropped meanwhile, and the table with it.
             false => Arc::new(Table::dropped(name.clone())),
         }
     }
 
     /// The policy of a table with a stored name, if it still exists.
-    pub fn policy_of(&self, table: &TableName) -> Option<Policy> {
+    pub fn policy_for(&self, table: &TableName) -> Option<Policy> {
         let schema = self.schema.read();
         let database = schema.stored_database(&table.database)?;
         database.policy(Some(&table.policy)).ok().cloned()
@@ -176,13 +176,13 @@ impl EngineState {
     /// The length of the partitions of a table's files, in nanoseconds.
     pub fn partition_ns(&self, table: &TableName) -> i64 {
         let longest_ns = self.config.layout.partition_ns;
-        let policy = self.policy_of(table);
+        let policy = self.policy_for(table);
         policy.map_or(longest_ns, |policy| policy.partition_ns(longest_ns))
     }
 
     /// The time before which points of a policy are removed from disk, in nanoseconds since 1970; `None` if the policy
     /// keeps them for ever, or while the clock is not trusted.
-    pub fn kept_since(&self, policy: &Policy) -> Option<i64> {
+    pub fn removal_cutoff(&self, policy: &Policy) -> Option<i64> {
         if policy.duration_ns == 0 {
             return None;
         }
@@ -191,8 +191,8 @@ impl EngineState {
 
     /// The earliest time at which continuous queries find points of a policy at `now_ns`, in nanoseconds since 1970.
     pub fn retained_since(&self, policy: &Policy, now_ns: i64) -> i64 {
-        let planned_ns = now_ns.saturating_sub(PLANNED_NS);
-        policy.kept_since(planned_ns, self.config.layout.partition_ns)
+        let planned_ns = now_ns.saturating_sub(PLANNING_GRACE_NS);
+        policy.retained_since(planned_ns, self.config.layout.partition_ns)
     }
 
     /// Returns true if points may arrive that are older than a delete: from other nodes, or from a migration.
@@ -201,8 +201,8 @@ impl EngineState {
     }
 
     /// The version of a change: the one that another node gave it, otherwise the next one.
-    pub fn version_of(&self, given: Option<Version>) -> Version {
-        match given {
+    pub fn assign_version(&self, remote_version: Option<Version>) -> Version {
+        match remote_version {
             Some(version) => {
                 self.clock.observe(version);
                 version
@@ -212,14 +212,14 @@ impl EngineState {
     }
 
     /// Wraps a file in the handle that tables hold.
-    pub fn handle_of(&self, file: FileEntry) -> Arc<FileHandle> {
+    pub fn new_file_handle(&self, file: FileEntry) -> Arc<FileHandle> {
         Arc::new(FileHandle::new(file, self.inventory.purge.clone()))
     }
 
     /// Moves the clock past a version that another node gave to a write. In a cluster it does so only within the bound
     /// of cluster time; the write is accepted in any case.
-    pub fn observe_foreign(&self, version: Version) {
-        if self.replication.feed.is_none() {
+    pub fn observe_remote_version(&self, version: Version) {
+        if self.replication.source.is_none() {
             self.clock.observe(version);
         } else if !self.clock.observe_within_bound(version) {
             crate::metrics::version_beyond_clock();
@@ -227,23 +227,23 @@ impl EngineState {
     }
 
     /// Makes all appended entries durable.
-    pub fn sync_log(&self) -> Result<()> {
+    pub fn sync_wal(&self) -> Result<()> {
         let visible = self.positions.lock().visible;
         self.wal.sync()?;
         let mut positions = self.positions.lock();
         positions.durable = positions.durable.max(visible);
-        self.watched.send_replace(*positions);
+        self.positions_sender.send_replace(*positions);
         Ok(())
     }
 
     /// Asks for a flush without waiting for it.
-    pub fn demand_flush(&self) {
-        self.flush.ask();
+    pub fn request_flush(&self) {
+        self.flush.request_flush();
     }
 
     /// The current position record.
-    pub fn position_record(&self, flushed: u64) -> Position {
-        Position {
+    pub fn position_record(&self, flushed: u64) -> FlushPosition {
+        FlushPosition {
             flushed,
             version: self.clock.next(),
             file_id: self.inventory.last_id.load(Ordering::Relaxed),

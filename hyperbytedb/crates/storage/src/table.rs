@@ -16,13 +16,13 @@ use crate::memtable::run::SortedRun;
 use crate::rows::ColumnId;
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
-use crate::table::overlaps::KnownOverlaps;
-use crate::table::tombstone::{DatabaseTombstone, Met, Tombstones};
-use crate::table::watch::Watch;
+use crate::table::overlaps::OverlapCache;
+use crate::table::tombstone::{DatabaseTombstone, MatchedSeries, Tombstones};
+use crate::table::watch::WriteWatch;
 
+mod accessors;
 mod columns;
 pub mod overlaps;
-mod questions;
 pub mod schema;
 pub mod series_bounds;
 pub mod tombstone;
@@ -31,13 +31,13 @@ pub mod watch;
 /// A measurement.
 pub struct Table {
     /// The name in the WAL, in the catalog, in paths, and between nodes. Renames do not change it.
-    pub(crate) stored: TableName,
+    pub(crate) stored_name: TableName,
     name: RwLock<Arc<TableName>>,
     /// Set when the measurement is dropped. Holders of this table must then look it up anew.
     dropped: AtomicBool,
     /// Set when expired rows were removed, which may leave series without points.
-    lost_rows: AtomicBool,
-    pub(crate) overlaps: KnownOverlaps,
+    rows_expired: AtomicBool,
+    pub(crate) overlaps: OverlapCache,
     inner: RwLock<TableInner>,
 }
 
@@ -55,33 +55,33 @@ pub(crate) struct TableInner {
     /// Runs that are being flushed.
     pub frozen: Vec<SortedRun>,
     /// Series that had been dropped when the frozen runs left the memtable.
-    dropped_before: SeriesSet,
+    dropped_before_freeze: SeriesSet,
     pub files: Vec<Arc<FileHandle>>,
     pub tombstones: Tombstones,
     /// The columns have changed since the catalog recorded them.
     pub schema_changed: bool,
     /// The watches of searches for series without points.
-    watches: Vec<Weak<Watch>>,
+    watches: Vec<Weak<WriteWatch>>,
 }
 
 /// The series of a write.
 #[derive(Debug, Default)]
-pub struct Registered {
+pub struct RegisteredSeries {
     /// In the order of the write's keys.
     pub ids: Vec<SeriesId>,
     /// Series that did not exist before.
-    pub new: Vec<SeriesId>,
+    pub new_ids: Vec<SeriesId>,
 }
 
 impl Table {
     #[must_use]
-    pub(crate) fn new(stored: TableName) -> Self {
+    pub(crate) fn new(stored_name: TableName) -> Self {
         Self {
-            name: RwLock::new(Arc::new(stored.clone())),
-            stored,
+            name: RwLock::new(Arc::new(stored_name.clone())),
+            stored_name,
             dropped: AtomicBool::new(false),
-            lost_rows: AtomicBool::new(false),
-            overlaps: KnownOverlaps::default(),
+            rows_expired: AtomicBool::new(false),
+            overlaps: OverlapCache::default(),
             inner: RwLock::new(TableInner::default()),
         }
     }
@@ -103,13 +103,13 @@ impl Table {
     /// The name of its retention policy.
     #[must_use]
     pub fn policy(&self) -> &str {
-        &self.stored.policy
+        &self.stored_name.policy
     }
 
     /// Updates the table's name and declared types from its database record.
-    pub(crate) fn follow(&self, database: &Database) {
-        *self.name.write() = Arc::new(database.current_name_of(&self.stored));
-        let types = database.declared_types.get(&self.stored.measurement);
+    pub(crate) fn sync_with_database(&self, database: &Database) {
+        *self.name.write() = Arc::new(database.current_table_name(&self.stored_name));
+        let types = database.declared_types.get(&self.stored_name.measurement);
         self.write().declared_types = types.cloned().unwrap_or_default();
     }
 
@@ -118,8 +118,11 @@ impl Table {
     }
 
     /// As [`Table::read`], but returns `None` if a writer holds the lock until the deadline.
-    pub(crate) fn try_read_until(&self, until: Instant) -> Option<RwLockReadGuard<'_, TableInner>> {
-        self.inner.try_read_until(until)
+    pub(crate) fn try_read_until(
+        &self,
+        deadline: Instant,
+    ) -> Option<RwLockReadGuard<'_, TableInner>> {
+        self.inner.try_read_until(deadline)
     }
 
     pub(crate) fn write(&self) -> RwLockWriteGuard<'_, TableInner> {
@@ -139,22 +142,22 @@ impl Table {
     /// a flush.
     pub(crate) fn free_keys(self: &Arc<Self>) {
         /// The schema and the flush.
-        const HOLDERS: usize = 2;
+        const INTERNAL_REFERENCES: usize = 2;
         let mut inner = self.write();
         // New holders of the table see none of the dropped series.
-        if inner.series.has_many_dropped() && Arc::strong_count(self) <= HOLDERS {
+        if inner.series.has_many_dropped() && Arc::strong_count(self) <= INTERNAL_REFERENCES {
             inner.series.free_dropped();
         }
     }
 
     /// Records that expired rows were removed.
-    pub(crate) fn note_lost_rows(&self) {
-        self.lost_rows.store(true, Ordering::Release);
+    pub(crate) fn mark_rows_expired(&self) {
+        self.rows_expired.store(true, Ordering::Release);
     }
 
     /// Returns true if expired rows were removed since the last call.
-    pub(crate) fn take_lost_rows(&self) -> bool {
-        self.lost_rows.swap(false, Ordering::AcqRel)
+    pub(crate) fn take_rows_expired(&self) -> bool {
+        self.rows_expired.swap(false, Ordering::AcqRel)
     }
 }
 
@@ -162,8 +165,8 @@ impl TableInner {
     /// Returns true if a delete may hide points of a file.
     #[must_use]
     pub fn has_deletes_in(&self, file: &FileHandle) -> bool {
-        let mut stones = self.tombstones.iter();
-        stones.any(|stone| stone.concerns_file(file))
+        let mut tombstones = self.tombstones.iter();
+        tombstones.any(|tombstone| tombstone.applies_to_file(file))
     }
 
     /// Bytes of points that are in no file yet.
@@ -174,13 +177,13 @@ impl TableInner {
 
     /// The ids of series by their keys, created if necessary. New series are checked against the tombstones from then
     /// on.
-    pub fn register_series(&mut self, keys: &[Vec<u8>]) -> Registered {
-        let mut registered = Registered::default();
+    pub fn register_series(&mut self, keys: &[Vec<u8>]) -> RegisteredSeries {
+        let mut registered = RegisteredSeries::default();
         for key in keys {
             let (id, is_new) = self.series.insert(key);
             registered.ids.push(id);
             if is_new {
-                registered.new.push(id);
+                registered.new_ids.push(id);
             }
         }
         self.tombstones.extend(&self.series);
@@ -190,25 +193,25 @@ impl TableInner {
     /// Removes series from the index that have no row in memory and are not in the catalog: they are left over from a
     /// failed write.
     pub fn forget_unwritten(&mut self, series: &[SeriesId]) {
-        let fresh = series.iter().copied();
-        let fresh: SeriesSet = fresh
+        let unpersisted = series.iter().copied();
+        let unpersisted: SeriesSet = unpersisted
             .filter(|id| *id as usize >= self.series.persisted)
             .collect();
         let runs = self.memtable.runs().iter().chain(&self.frozen);
         let written: SeriesSet = runs
-            .flat_map(|run| run.series_rows(Some(&fresh)))
-            .map(|of| of.series)
+            .flat_map(|run| run.series_rows(Some(&unpersisted)))
+            .map(|series_rows| series_rows.series)
             .collect();
-        for id in fresh - written {
+        for id in unpersisted - written {
             self.series.drop_series(id);
         }
     }
 
     /// Moves the runs in memory to the frozen ones, where an earlier, failed flush may have left some.
     pub fn freeze(&mut self) {
-        let fresh = self.memtable.take();
-        self.frozen.extend(fresh);
-        self.dropped_before = self.series.dropped().clone();
+        let runs = self.memtable.take();
+        self.frozen.extend(runs);
+        self.dropped_before_freeze = self.series.dropped().clone();
         if self.frozen.is_empty() {
             self.forget_frozen();
         }
@@ -217,7 +220,7 @@ impl TableInner {
     /// Drops the frozen runs, which are in files now.
     pub fn forget_frozen(&mut self) {
         self.frozen.clear();
-        let dropped = std::mem::take(&mut self.dropped_before);
+        let dropped = std::mem::take(&mut self.dropped_before_freeze);
         self.series.forget_dropped(&dropped);
     }
 
@@ -225,7 +228,7 @@ impl TableInner {
     pub fn push_run(&mut self, run: SortedRun) -> bool {
         self.watches.retain(|watch| match watch.upgrade() {
             Some(watch) => {
-                watch.note(&run);
+                watch.record(&run);
                 true
             }
             None => false,
@@ -234,15 +237,20 @@ impl TableInner {
     }
 
     /// Adds a tombstone of the database, with the series that it matches, if they are known.
-    pub fn push_tombstone(&mut self, stone: Arc<DatabaseTombstone>, met: Option<Met>) {
+    pub fn push_tombstone(
+        &mut self,
+        tombstone: Arc<DatabaseTombstone>,
+        matched: Option<MatchedSeries>,
+    ) {
         let (series, columns) = (&self.series, &self.columns);
-        self.tombstones.push(stone.clone(), met, series, columns);
-        self.drop_columns(&stone, &[]);
+        self.tombstones
+            .push(tombstone.clone(), matched, series, columns);
+        self.drop_columns(&tombstone, &[]);
     }
 
     /// Starts to record which series get rows later than a version.
-    pub fn watch(&mut self, after: Version) -> Arc<Watch> {
-        let watch = Arc::new(Watch::new(after, self.max_version()));
+    pub fn watch(&mut self, after: Version) -> Arc<WriteWatch> {
+        let watch = Arc::new(WriteWatch::new(after, self.max_version()));
         self.watches.push(Arc::downgrade(&watch));
         watch
     }
@@ -250,11 +258,11 @@ impl TableInner {
     /// Replaces files by others. The old ones are removed when their last reader is gone.
     pub fn replace_files(&mut self, removed: &[u64], added: Vec<Arc<FileHandle>>) {
         self.files.retain(|file| {
-            let goes = removed.contains(&file.id);
-            if goes {
+            let is_removed = removed.contains(&file.id);
+            if is_removed {
                 file.mark_obsolete();
             }
-            !goes
+            !is_removed
         });
         self.files.extend(added);
     }
@@ -271,8 +279,8 @@ impl TableInner {
     #[must_use]
     pub fn max_version(&self) -> Version {
         let runs = self.memtable.runs().iter().chain(&self.frozen);
-        let of_runs = runs.map(|run| run.max_version).max();
-        let of_files = self.files.iter().map(|file| file.max_version).max();
-        of_runs.max(of_files).unwrap_or(Version::ZERO)
+        let runs_max = runs.map(|run| run.max_version).max();
+        let files_max = self.files.iter().map(|file| file.max_version).max();
+        runs_max.max(files_max).unwrap_or(Version::ZERO)
     }
 }

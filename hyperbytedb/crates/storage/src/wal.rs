@@ -1,15 +1,15 @@
 //! The write-ahead log (WAL): the format of its entries, and how they are appended, replayed and truncated.
 
 mod entry;
-mod log;
 mod ring;
+mod segments;
 mod watermarks;
 
 pub use entry::{
-    Entry, FORMAT as ENTRY_FORMAT, Gap, Header, LogPosition, Origin, RowVersions, Stamp,
-    as_replicated, decode_entry, encode_entry, encode_marker, encode_rows, header_of, names_of,
-    stamp,
+    EntryHeader, EntryStamp, FORMAT as ENTRY_FORMAT, RowVersions, WalEntry, WalGap, WalPosition,
+    WriteOrigin, as_replicated, decode_entry, decode_header, decode_names, encode_entry,
+    encode_marker, encode_rows, set_stamp,
 };
-pub use log::{CatalogNote, Wal};
-pub use ring::Ring;
-pub use watermarks::{LogWatermark, Watermark, Watermarks};
+pub use ring::EntryRing;
+pub use segments::{CatalogCheckpoint, Wal};
+pub use watermarks::{WalWatermark, Watermark, Watermarks};

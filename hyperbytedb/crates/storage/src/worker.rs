@@ -76,7 +76,7 @@ const NICENESS: i32 = 10;
 ///
 /// # Errors
 /// When the operating system cannot start a thread.
-pub(crate) fn apart<T: Send>(
+pub(crate) fn run_isolated<T: Send>(
     name: &'static str,
     in_background: bool,
     run: impl FnOnce() -> T + Send,
@@ -85,8 +85,8 @@ pub(crate) fn apart<T: Send>(
         if in_background {
             // Applies to this thread only. If it fails, the work takes its full share, which does no harm while
             // processors are idle.
-            let _as_before = rustix::process::nice(NICENESS);
-            long_work::begin_in_background();
+            let _ignored = rustix::process::nice(NICENESS);
+            long_work::begin_background_work();
         }
         run()
     };
@@ -98,22 +98,22 @@ pub(crate) fn apart<T: Send>(
 
 /// Wakes threads that poll for work at intervals, and stops them.
 #[derive(Default)]
-pub(crate) struct Signal {
-    calls: Mutex<u64>,
-    called: Condvar,
+pub(crate) struct WorkerSignal {
+    generation: Mutex<u64>,
+    notified: Condvar,
     stopped: AtomicBool,
 }
 
-impl Signal {
+impl WorkerSignal {
     /// Wakes them now.
-    pub fn call(&self) {
-        *self.calls.lock() += 1;
-        self.called.notify_all();
+    pub fn notify(&self) {
+        *self.generation.lock() += 1;
+        self.notified.notify_all();
     }
 
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
-        self.call();
+        self.notify();
     }
 
     pub fn is_stopped(&self) -> bool {
@@ -121,15 +121,15 @@ impl Signal {
     }
 
     /// The number of notifications so far. A thread that reads it, polls for work and then waits misses none.
-    pub fn calls(&self) -> u64 {
-        *self.calls.lock()
+    pub fn generation(&self) -> u64 {
+        *self.generation.lock()
     }
 
-    /// Waits until the notification count exceeds `calls`, or for `time`.
-    pub fn wait(&self, calls: u64, time: Duration) {
-        let mut now = self.calls.lock();
-        if *now == calls && !self.is_stopped() {
-            self.called.wait_for(&mut now, time);
+    /// Waits until the notification count exceeds `generation`, or for `timeout`.
+    pub fn wait(&self, generation: u64, timeout: Duration) {
+        let mut current = self.generation.lock();
+        if *current == generation && !self.is_stopped() {
+            self.notified.wait_for(&mut current, timeout);
         }
     }
 }
@@ -139,12 +139,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_death_of_a_worker_shows() {
+    fn worker_panic_is_recorded() {
         let panicked = PanickedWorkers::default();
-        let well = Worker::start("well", &panicked, || {}).unwrap();
-        let ill = Worker::start("ill", &panicked, || panic!("a test's")).unwrap();
-        well.join();
-        ill.join();
+        let healthy = Worker::start("well", &panicked, || {}).unwrap();
+        let failing = Worker::start("ill", &panicked, || panic!("a test's")).unwrap();
+        healthy.join();
+        failing.join();
         assert_eq!(panicked.names(), ["ill"]);
     }
 }

@@ -1,11 +1,11 @@
 //! The write path: which points of a batch are accepted, how they become rows, and how rows are committed.
 
 pub(crate) mod admit;
+pub(crate) mod backpressure;
 pub(crate) mod dropped_fields;
 pub(crate) mod group_commit;
 mod limits;
 pub(crate) mod prepare;
-pub(crate) mod pressure;
 pub(crate) mod target;
 pub mod validate;
 mod widen;

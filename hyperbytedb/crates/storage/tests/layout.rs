@@ -9,7 +9,7 @@ mod arrows;
 
 use std::path::Path;
 
-use arrows::Arrows;
+use arrows::LayerRules;
 
 /// From the lowest level up: a folder may use those of earlier rows.
 const LEVELS: &[&[&str]] = &[
@@ -57,13 +57,13 @@ const EXCEPTIONS: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn folders_use_what_stands_below_them() {
-    let arrows = Arrows {
+fn modules_depend_only_on_lower_layers() {
+    let arrows = LayerRules {
         levels: LEVELS,
         exceptions: EXCEPTIONS,
         top: &["lib"],
         tests: &["tests"],
     };
-    let wrong = arrows.wrong(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    let violations = arrows.violations(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
+    assert!(violations.is_empty(), "{violations:#?}");
 }

@@ -8,31 +8,31 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use chrono::DateTime;
 use export_formats::{
-    Asked, BROKEN_OFF, Each, FileContext, TimeUnit, days, expired_before, is_measurement_unknown,
-    write_digests, write_lines, write_parquet,
+    DigestGranularity, ExportRequest, FileContext, INCOMPLETE_MARKER, TimeUnit, expired_before,
+    is_measurement_unknown, list_days, write_digests, write_lines, write_parquet,
 };
 use http_server::server::BACKUP_TAKEN;
 use hyper::{Method, StatusCode};
 use metrics::gauge;
 use parking_lot::Mutex;
 use serde_json::json;
-use services::statements::Chunk;
+use services::statements::ResponseChunk;
 use services::write::WriteError;
 use storage::backup::Backup;
 use storage::{Engine, StorageError, TableName};
 use tokio::sync::mpsc;
 
 use crate::http::common::error::HttpError;
-use crate::http::common::request::{Parameters, Received};
-use crate::http::common::response::{Answer, AnswerBody, json, no_content, respond};
+use crate::http::common::request::{HttpRequest, RequestParameters};
+use crate::http::common::response::{HttpResponse, ResponseBody, json, no_content, respond};
 
 /// The number of concurrent backups. Each one retains files that could otherwise be deleted.
-const BACKUPS_MAX: usize = 4;
+const MAX_BACKUPS: usize = 4;
 /// The time for which a backup is kept after the last request for it.
-const KEPT: Duration = Duration::from_secs(600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 const CHUNK_BYTES: usize = 1 << 20;
 /// The number of chunks that may wait for the client.
-const QUEUE: usize = 4;
+const CHUNK_QUEUE_CAPACITY: usize = 4;
 
 pub(super) fn storage_error(error: StorageError) -> HttpError {
     HttpError::Write(WriteError::Storage(error))
@@ -44,23 +44,23 @@ pub(super) fn check_exists(
     database: &str,
     policy: Option<&str>,
 ) -> Result<(), HttpError> {
-    let known = engine.with_schema(|schema| {
+    let result = engine.with_schema(|schema| {
         let database = schema.database(database)?;
         policy.map_or(Ok(()), |name| database.policy(Some(name)).map(|_| ()))
     });
-    known.map_err(storage_error)
+    result.map_err(storage_error)
 }
 
 /// The backups in progress.
 #[derive(Clone, Default)]
-pub struct Backups(Arc<Mutex<HashMap<String, Held>>>);
+pub struct ActiveBackups(Arc<Mutex<HashMap<String, ActiveBackup>>>);
 
-struct Held {
+struct ActiveBackup {
     backup: Arc<Backup>,
-    asked: Instant,
+    last_request: Instant,
 }
 
-impl Backups {
+impl ActiveBackups {
     /// `POST /api/v1/backup?database=…` starts a backup and returns its manifest. `GET` with `id` and `file` returns
     /// its files. `DELETE` with `id` ends it; `copied=true` confirms that all files were copied.
     ///
@@ -69,8 +69,8 @@ impl Backups {
     pub async fn handle(
         &self,
         engine: &Arc<Engine>,
-        request: &Received,
-    ) -> Result<Answer, HttpError> {
+        request: &HttpRequest,
+    ) -> Result<HttpResponse, HttpError> {
         let parameters = &request.parameters;
         let id = parameters.get("id").unwrap_or_default();
         match request.method {
@@ -79,40 +79,40 @@ impl Backups {
                 self.begin(engine.clone(), database).await
             }
             Method::DELETE => {
-                let ended = self.0.lock().remove(id);
+                let removed = self.0.lock().remove(id);
                 // A backup of a single database does not cover the others.
-                if let Some(held) = ended
-                    && held.backup.manifest.database.is_none()
+                if let Some(active) = removed
+                    && active.backup.manifest.database.is_none()
                     && parameters.get("copied") == Some("true")
                 {
-                    gauge!(BACKUP_TAKEN).set(held.backup.manifest.taken_ns as f64 / 1e9);
+                    gauge!(BACKUP_TAKEN).set(active.backup.manifest.taken_ns as f64 / 1e9);
                 }
                 Ok(no_content())
             }
             _ => {
                 let backup = {
-                    let mut all = self.0.lock();
-                    let held = all.get_mut(id).ok_or(HttpError::NotFound)?;
-                    held.asked = Instant::now();
-                    held.backup.clone()
+                    let mut backups = self.0.lock();
+                    let active = backups.get_mut(id).ok_or(HttpError::NotFound)?;
+                    active.last_request = Instant::now();
+                    active.backup.clone()
                 };
                 let file = parameters.get("file").unwrap_or_default();
-                let path = tokio::task::block_in_place(|| backup.path(file));
+                let path = tokio::task::block_in_place(|| backup.fetch_file(file));
                 let path = path.map_err(storage_error)?.ok_or(HttpError::NotFound)?;
-                let open = std::fs::File::open(&path);
-                let mut open = open.map_err(|error| {
+                let reader = std::fs::File::open(&path);
+                let mut reader = reader.map_err(|error| {
                     storage_error(StorageError::io("cannot open file", path, error))
                 })?;
-                Ok(streamed("application/octet-stream", move |send| {
+                Ok(stream_response("application/octet-stream", move |send| {
                     // Keeps the files while the response is being sent.
                     let _backup = backup;
                     loop {
                         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-                        let read = open
+                        let result = reader
                             .by_ref()
                             .take(CHUNK_BYTES as u64)
                             .read_to_end(&mut chunk);
-                        match read {
+                        match result {
                             Ok(0) => return,
                             Ok(_) if send(chunk.into()) => {}
                             Ok(_) => return,
@@ -130,14 +130,18 @@ impl Backups {
     /// Ends a backup, and releases its files, once there were no requests for it for a while.
     async fn end_when_idle(self, id: String) {
         loop {
-            let idle = self.0.lock().get(&id).map(|held| held.asked.elapsed());
+            let idle = self
+                .0
+                .lock()
+                .get(&id)
+                .map(|active| active.last_request.elapsed());
             match idle {
                 None => return,
-                Some(idle) if idle >= KEPT => {
+                Some(idle) if idle >= IDLE_TIMEOUT => {
                     self.0.lock().remove(&id);
                     return;
                 }
-                Some(idle) => tokio::time::sleep(KEPT.saturating_sub(idle)).await,
+                Some(idle) => tokio::time::sleep(IDLE_TIMEOUT.saturating_sub(idle)).await,
             }
         }
     }
@@ -146,22 +150,23 @@ impl Backups {
         &self,
         engine: Arc<Engine>,
         database: Option<String>,
-    ) -> Result<Answer, HttpError> {
-        if self.0.lock().len() >= BACKUPS_MAX {
-            return Err(HttpError::BackupsRun(BACKUPS_MAX));
+    ) -> Result<HttpResponse, HttpError> {
+        if self.0.lock().len() >= MAX_BACKUPS {
+            return Err(HttpError::TooManyBackups(MAX_BACKUPS));
         }
-        let taken = tokio::task::spawn_blocking(move || engine.backup(database.as_deref())).await;
-        let backup = taken.unwrap_or_else(|_| Err(StorageError::Stopped("a backup failed".into())));
+        let result = tokio::task::spawn_blocking(move || engine.backup(database.as_deref())).await;
+        let backup =
+            result.unwrap_or_else(|_| Err(StorageError::Stopped("a backup failed".into())));
         let backup = Arc::new(backup.map_err(storage_error)?);
         let id = uuid::Uuid::new_v4().simple().to_string();
-        let answer = json!({ "id": id, "manifest": backup.manifest });
-        let held = Held {
+        let body = json!({ "id": id, "manifest": backup.manifest });
+        let active = ActiveBackup {
             backup,
-            asked: Instant::now(),
+            last_request: Instant::now(),
         };
-        self.0.lock().insert(id.clone(), held);
+        self.0.lock().insert(id.clone(), active);
         tokio::spawn(self.clone().end_when_idle(id));
-        Ok(json(StatusCode::OK, &answer))
+        Ok(json(StatusCode::OK, &body))
     }
 }
 
@@ -174,44 +179,44 @@ impl Backups {
 ///
 /// # Errors
 /// When the database, policy or measurement does not exist, or a parameter is invalid.
-pub fn export(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpError> {
-    let asked = asked(&request.parameters)?;
+pub fn export(engine: &Arc<Engine>, request: &HttpRequest) -> Result<HttpResponse, HttpError> {
+    let selection = parse_selection(&request.parameters)?;
     let format = request.parameters.get("format").unwrap_or("lines");
     // An incremental export may request the days of a dropped policy; it gets a response without points.
-    let policy = asked.policy.as_deref().filter(|_| format != "parquet");
-    check_exists(engine, &asked.database, policy)?;
-    if asked.time.0 > asked.time.1 {
+    let policy = selection.policy.as_deref().filter(|_| format != "parquet");
+    check_exists(engine, &selection.database, policy)?;
+    if selection.time.0 > selection.time.1 {
         return Err(HttpError::Parameter("start is after end".to_string()));
     }
     match format {
-        "lines" if is_measurement_unknown(engine, &asked) => {
-            let name = asked.measurement.unwrap_or_default();
+        "lines" if is_measurement_unknown(engine, &selection) => {
+            let name = selection.measurement.unwrap_or_default();
             return Err(HttpError::Parameter(format!(
                 "measurement not found: {name}"
             )));
         }
         "lines" => {}
         "expiry" => {
-            let times = expired_before(engine, &asked.database).map_err(storage_error)?;
+            let times = expired_before(engine, &selection.database).map_err(storage_error)?;
             return Ok(json(StatusCode::OK, &json!(times)));
         }
         "days" => {
-            let listed = tokio::task::block_in_place(|| days(engine, &asked));
-            let listed = listed.map_err(storage_error)?;
-            return Ok(json(StatusCode::OK, &json!(listed)));
+            let day_list = tokio::task::block_in_place(|| list_days(engine, &selection));
+            let day_list = day_list.map_err(storage_error)?;
+            return Ok(json(StatusCode::OK, &json!(day_list)));
         }
-        "parquet" => return export_parquet(engine.clone(), asked, &request.parameters),
+        "parquet" => return export_parquet(engine.clone(), selection, &request.parameters),
         other => {
             let message = format!("invalid format {other:?}: use lines, days, expiry or parquet");
             return Err(HttpError::Parameter(message));
         }
     }
     let engine = engine.clone();
-    Ok(streamed("text/plain; charset=utf-8", move |send| {
-        if let Err(error) = write_lines(&engine, &asked, send) {
-            tracing::error!(%error, database = asked.database, "export interrupted");
+    Ok(stream_response("text/plain; charset=utf-8", move |send| {
+        if let Err(error) = write_lines(&engine, &selection, send) {
+            tracing::error!(%error, database = selection.database, "export interrupted");
             // Tells the client that the export is incomplete.
-            send(Bytes::from(format!("\n{BROKEN_OFF}: {error}\n")));
+            send(Bytes::from(format!("\n{INCOMPLETE_MARKER}: {error}\n")));
         }
     }))
 }
@@ -220,21 +225,21 @@ pub fn export(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpEr
 ///
 /// # Errors
 /// When the database does not exist, or a parameter is invalid.
-pub fn digest(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpError> {
-    let asked = asked(&request.parameters)?;
-    check_exists(engine, &asked.database, None)?;
-    let each = match request.parameters.get("by").unwrap_or("measurement") {
-        "measurement" => Each::Measurement,
-        "field" => Each::Field,
+pub fn digest(engine: &Arc<Engine>, request: &HttpRequest) -> Result<HttpResponse, HttpError> {
+    let selection = parse_selection(&request.parameters)?;
+    check_exists(engine, &selection.database, None)?;
+    let granularity = match request.parameters.get("by").unwrap_or("measurement") {
+        "measurement" => DigestGranularity::Measurement,
+        "field" => DigestGranularity::Field,
         other => {
             let message = format!("invalid value {other:?} for by: use measurement or field");
             return Err(HttpError::Parameter(message));
         }
     };
     let engine = engine.clone();
-    Ok(streamed("application/x-ndjson", move |send| {
-        if let Err(error) = write_digests(&engine, &asked, each, send) {
-            tracing::error!(%error, database = asked.database, "digest interrupted");
+    Ok(stream_response("application/x-ndjson", move |send| {
+        if let Err(error) = write_digests(&engine, &selection, granularity, send) {
+            tracing::error!(%error, database = selection.database, "digest interrupted");
             send(Bytes::from(format!(
                 "{}\n",
                 json!({"error": error.to_string()})
@@ -245,10 +250,10 @@ pub fn digest(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpEr
 
 fn export_parquet(
     engine: Arc<Engine>,
-    asked: Asked,
-    parameters: &Parameters,
-) -> Result<Answer, HttpError> {
-    let (Some(policy), Some(measurement)) = (asked.policy, asked.measurement) else {
+    selection: ExportRequest,
+    parameters: &RequestParameters,
+) -> Result<HttpResponse, HttpError> {
+    let (Some(policy), Some(measurement)) = (selection.policy, selection.measurement) else {
         let message = "format=parquet requires the parameters rp and measurement";
         return Err(HttpError::Parameter(message.to_string()));
     };
@@ -266,26 +271,29 @@ fn export_parquet(
         FileContext::Standalone
     };
     let name = TableName {
-        database: asked.database,
+        database: selection.database,
         policy,
         measurement,
     };
-    Ok(streamed("application/vnd.apache.parquet", move |send| {
-        if let Err(error) = write_parquet(&engine, &name, asked.time, unit, context, send) {
-            tracing::error!(%error, database = name.database, "export interrupted");
-            // No Parquet file ends like this, so that readers notice the error.
-            send(Bytes::from(format!("\n{BROKEN_OFF}: {error}\n")));
-        }
-    }))
+    Ok(stream_response(
+        "application/vnd.apache.parquet",
+        move |send| {
+            if let Err(error) = write_parquet(&engine, &name, selection.time, unit, context, send) {
+                tracing::error!(%error, database = name.database, "export interrupted");
+                // No Parquet file ends like this, so that readers notice the error.
+                send(Bytes::from(format!("\n{INCOMPLETE_MARKER}: {error}\n")));
+            }
+        },
+    ))
 }
 
-pub(super) fn asked(parameters: &Parameters) -> Result<Asked, HttpError> {
+pub(super) fn parse_selection(parameters: &RequestParameters) -> Result<ExportRequest, HttpError> {
     let text = |name: &str| {
-        let given = parameters.get(name).filter(|text| !text.is_empty());
-        given.map(str::to_string)
+        let value = parameters.get(name).filter(|text| !text.is_empty());
+        value.map(str::to_string)
     };
-    let time = |name: &str, otherwise: i64| match text(name) {
-        None => Ok(otherwise),
+    let time = |name: &str, default: i64| match text(name) {
+        None => Ok(default),
         Some(text) => DateTime::parse_from_rfc3339(&text)
             .ok()
             .and_then(|time| time.timestamp_nanos_opt())
@@ -293,7 +301,7 @@ pub(super) fn asked(parameters: &Parameters) -> Result<Asked, HttpError> {
                 HttpError::Parameter(format!("{name}: {text:?} is not an RFC 3339 time"))
             }),
     };
-    Ok(Asked {
+    Ok(ExportRequest {
         database: text("db").unwrap_or_default(),
         policy: text("rp"),
         measurement: text("measurement"),
@@ -304,17 +312,17 @@ pub(super) fn asked(parameters: &Parameters) -> Result<Asked, HttpError> {
 
 /// A response whose body is written on a blocking thread, as fast as the client reads. `send` returns false once the
 /// client is gone.
-fn streamed(
-    kind: &'static str,
+fn stream_response(
+    content_type: &'static str,
     write: impl FnOnce(&mut dyn FnMut(Bytes) -> bool) + Send + 'static,
-) -> Answer {
-    let (sender, chunks) = mpsc::channel(QUEUE);
+) -> HttpResponse {
+    let (sender, chunks) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
     tokio::task::spawn_blocking(move || {
-        write(&mut |bytes| sender.blocking_send(Chunk::Part(bytes)).is_ok());
+        write(&mut |bytes| sender.blocking_send(ResponseChunk::Part(bytes)).is_ok());
     });
-    let body = AnswerBody::Chunks {
-        ready: None,
+    let body = ResponseBody::Chunks {
+        first_chunk: None,
         chunks,
     };
-    respond(StatusCode::OK, kind, body)
+    respond(StatusCode::OK, content_type, body)
 }

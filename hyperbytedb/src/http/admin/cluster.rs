@@ -6,38 +6,38 @@ use proto::v1::{
     ChangeMembersRequest, CompareRequest, Comparison, DrainRequest, ListedMember, MembersRequest,
     NodeState, PeerStatus, RaftRole, StatusResponse, TableId,
 };
-use replication::{Cluster, FeedError};
+use replication::{Cluster, ReplicationError};
 use serde_json::{Value, json};
 use storage::{Database, Schema, TableName};
 
 use crate::http::common::error::HttpError;
-use crate::http::common::request::Received;
-use crate::http::common::response::{Answer, json};
-use crate::http::route_table::Operation;
+use crate::http::common::request::HttpRequest;
+use crate::http::common::response::{HttpResponse, json};
+use crate::http::route_table::ClusterOperation;
 
 /// Executes an operation.
 ///
 /// # Errors
 /// When there is no cluster (404), the body is invalid, or the cluster rejects the request.
 pub async fn handle(
-    operation: Operation,
+    operation: ClusterOperation,
     cluster: Option<&Cluster>,
-    request: &mut Received,
-) -> Result<Answer, HttpError> {
+    request: &mut HttpRequest,
+) -> Result<HttpResponse, HttpError> {
     let cluster = cluster.ok_or(HttpError::NotFound)?;
     let body = match operation {
-        Operation::Metrics => metrics(cluster).await,
-        Operation::Nodes => nodes(cluster).await?,
-        Operation::Leader => leader(cluster).await?,
-        Operation::Replicas => replicas(cluster, request).await?,
-        Operation::AddNode => add_node(cluster, request).await?,
-        Operation::RemoveNode => remove_node(cluster, request).await?,
-        Operation::Drain => {
-            let answer = cluster.replicator.clone().drain(DrainRequest {}).await;
-            let answer = answer
-                .map_err(|status| cluster.error_of(status))?
+        ClusterOperation::Metrics => metrics(cluster).await,
+        ClusterOperation::Nodes => nodes(cluster).await?,
+        ClusterOperation::Leader => leader(cluster).await?,
+        ClusterOperation::Replicas => replicas(cluster, request).await?,
+        ClusterOperation::AddNode => add_node(cluster, request).await?,
+        ClusterOperation::RemoveNode => remove_node(cluster, request).await?,
+        ClusterOperation::Drain => {
+            let response = cluster.replicator.clone().drain(DrainRequest {}).await;
+            let response = response
+                .map_err(|status| cluster.convert_error(status))?
                 .into_inner();
-            let body = json!({ "remaining": answer.remaining });
+            let body = json!({ "remaining": response.remaining });
             return Ok(json(StatusCode::ACCEPTED, &body));
         }
     };
@@ -56,7 +56,7 @@ fn state_name(state: i32) -> &'static str {
     }
 }
 
-fn raft_name(role: i32) -> &'static str {
+fn raft_role_name(role: i32) -> &'static str {
     match RaftRole::try_from(role).unwrap_or_default() {
         RaftRole::None => "none",
         RaftRole::Learner => "learner",
@@ -75,7 +75,7 @@ async fn metrics(cluster: &Cluster) -> Value {
             (StatusResponse::default(), "down")
         }
     };
-    let peers: Vec<Value> = status.peers.iter().map(peer).collect();
+    let peers: Vec<Value> = status.peers.iter().map(peer_json).collect();
     json!({
         "mode": "master-master",
         "node_id": cluster.config.node_id,
@@ -94,43 +94,43 @@ async fn metrics(cluster: &Cluster) -> Value {
     })
 }
 
-fn peer(peer: &PeerStatus) -> Value {
+fn peer_json(peer_json: &PeerStatus) -> Value {
     json!({
-        "node_id": peer.node_id,
-        "addr": peer.cluster_addr,
-        "state": state_name(peer.state),
-        "lag_entries": peer.lag_entries,
-        "lag_bytes": peer.lag_bytes,
-        "lag_seconds": peer.lag_seconds,
-        "hint_bytes": peer.hint_bytes,
-        "hint_age_seconds": peer.hint_age_seconds,
-        "clock_offset_ms": peer.clock_offset_ms,
-        "error": peer.error,
+        "node_id": peer_json.node_id,
+        "addr": peer_json.cluster_addr,
+        "state": state_name(peer_json.state),
+        "lag_entries": peer_json.lag_entries,
+        "lag_bytes": peer_json.lag_bytes,
+        "lag_seconds": peer_json.lag_seconds,
+        "hint_bytes": peer_json.hint_bytes,
+        "hint_age_seconds": peer_json.hint_age_seconds,
+        "clock_offset_ms": peer_json.clock_offset_ms,
+        "error": peer_json.error,
     })
 }
 
 /// The nodes known to the replicator. If it does not answer, only this node is listed, so that others can learn the
 /// replicator's address.
-async fn nodes(cluster: &Cluster) -> Result<Value, FeedError> {
-    let answer = cluster.replicator.clone().members(MembersRequest {}).await;
-    let answer = match answer.map_err(|status| cluster.error_of(status)) {
-        Ok(answer) => answer.into_inner(),
-        Err(FeedError::ReplicatorDown { .. }) => {
-            let own = json!({
+async fn nodes(cluster: &Cluster) -> Result<Value, ReplicationError> {
+    let response = cluster.replicator.clone().members(MembersRequest {}).await;
+    let response = match response.map_err(|status| cluster.convert_error(status)) {
+        Ok(response) => response.into_inner(),
+        Err(ReplicationError::ReplicatorDown { .. }) => {
+            let local_node = json!({
                 "node_id": cluster.config.node_id,
                 "addr": cluster.config.cluster_addr,
                 "replicator_addr": cluster.config.replicator_address(),
                 "state": state_name(NodeState::Disconnected.into()),
                 "self": true,
                 "last_heartbeat": 0,
-                "raft": raft_name(RaftRole::None.into()),
+                "raft": raft_role_name(RaftRole::None.into()),
                 "db_id": format!("{:016x}", cluster.engine.identity().db_id),
             });
-            return Ok(json!({ "replicator": "down", "nodes": [own] }));
+            return Ok(json!({ "replicator": "down", "nodes": [local_node] }));
         }
         Err(error) => return Err(error),
     };
-    let nodes: Vec<Value> = answer
+    let nodes: Vec<Value> = response
         .nodes
         .iter()
         .map(|node| {
@@ -141,7 +141,7 @@ async fn nodes(cluster: &Cluster) -> Result<Value, FeedError> {
                 "state": state_name(node.state),
                 "self": node.cluster_addr == cluster.config.cluster_addr,
                 "last_heartbeat": node.last_heartbeat_ms,
-                "raft": raft_name(node.raft),
+                "raft": raft_role_name(node.raft),
                 "db_id": format!("{:016x}", node.db_id),
             })
         })
@@ -151,31 +151,31 @@ async fn nodes(cluster: &Cluster) -> Result<Value, FeedError> {
 
 /// Checks whether the other nodes have the same data. `database` limits the check to one database; `flush=true`
 /// includes points in memory.
-async fn replicas(cluster: &Cluster, request: &Received) -> Result<Value, FeedError> {
+async fn replicas(cluster: &Cluster, request: &HttpRequest) -> Result<Value, ReplicationError> {
     let parameters = &request.parameters;
     let name = parameters.get("database").unwrap_or_default();
-    let stored = |schema: &Schema| {
+    let stored_name = |schema: &Schema| {
         schema
             .database(name)
             .map_or(name, Database::stored_name)
             .to_string()
     };
-    let asked = CompareRequest {
-        database: cluster.engine.with_schema(stored),
+    let compare_request = CompareRequest {
+        database: cluster.engine.with_schema(stored_name),
         flush: parameters.get("flush") == Some("true"),
     };
-    let answer = cluster.replicator.clone().compare(asked).await;
-    let answer = answer
-        .map_err(|status| cluster.error_of(status))?
+    let response = cluster.replicator.clone().compare(compare_request).await;
+    let response = response
+        .map_err(|status| cluster.convert_error(status))?
         .into_inner();
     let peers: Vec<Value> = cluster.engine.with_schema(|schema| {
-        answer
+        response
             .peers
             .iter()
-            .map(|peer| comparison(peer, schema))
+            .map(|peer| comparison_json(peer, schema))
             .collect()
     });
-    Ok(json!({ "schema_index": answer.schema_index, "peers": peers }))
+    Ok(json!({ "schema_index": response.schema_index, "peers": peers }))
 }
 
 /// The name by which users know a table; nodes compare tables by their stored names.
@@ -186,12 +186,12 @@ fn current_name(id: TableId, schema: &Schema) -> TableName {
         measurement: id.measurement,
     };
     match schema.stored_database(&stored.database) {
-        Some(database) => database.current_name_of(&stored),
+        Some(database) => database.current_table_name(&stored),
         None => stored,
     }
 }
 
-fn comparison(peer: &Comparison, schema: &Schema) -> Value {
+fn comparison_json(peer: &Comparison, schema: &Schema) -> Value {
     let days = peer.differing.iter().map(|day| {
         let id = current_name(day.id.clone().unwrap_or_default(), schema);
         let date = chrono::DateTime::from_timestamp(day.day.saturating_mul(86_400), 0);
@@ -229,7 +229,7 @@ fn comparison(peer: &Comparison, schema: &Schema) -> Value {
     })
 }
 
-async fn leader(cluster: &Cluster) -> Result<Value, FeedError> {
+async fn leader(cluster: &Cluster) -> Result<Value, ReplicationError> {
     let status = cluster.status().await?;
     let leader_id = (status.leader_node_id != 0).then_some(status.leader_node_id);
     let leader_addr = (!status.leader_addr.is_empty()).then_some(&status.leader_addr);
@@ -243,31 +243,31 @@ async fn leader(cluster: &Cluster) -> Result<Value, FeedError> {
 }
 
 /// Parses a body as JSON.
-async fn body_of(request: &mut Received) -> Result<Value, HttpError> {
-    let body = request.plain_body().await?;
+async fn parse_json_body(request: &mut HttpRequest) -> Result<Value, HttpError> {
+    let body = request.decompressed_body().await?;
     serde_json::from_slice(&body).map_err(|error| HttpError::Body(format!("invalid JSON: {error}")))
 }
 
-fn node_id(body: &Value) -> Result<u32, HttpError> {
-    let given = body["node_id"]
+fn parse_node_id(body: &Value) -> Result<u32, HttpError> {
+    let id = body["node_id"]
         .as_u64()
         .and_then(|id| u32::try_from(id).ok());
-    given.ok_or_else(|| HttpError::Body("node_id: expected a number".to_string()))
+    id.ok_or_else(|| HttpError::Body("node_id: expected a number".to_string()))
 }
 
 async fn change_members(
     cluster: &Cluster,
     request: ChangeMembersRequest,
-) -> Result<proto::v1::ChangeMembersResponse, FeedError> {
-    let answer = cluster.replicator.clone().change_members(request).await;
-    Ok(answer
-        .map_err(|status| cluster.error_of(status))?
+) -> Result<proto::v1::ChangeMembersResponse, ReplicationError> {
+    let response = cluster.replicator.clone().change_members(request).await;
+    Ok(response
+        .map_err(|status| cluster.convert_error(status))?
         .into_inner())
 }
 
-async fn add_node(cluster: &Cluster, request: &mut Received) -> Result<Value, HttpError> {
-    let body = body_of(request).await?;
-    let node_id = node_id(&body)?;
+async fn add_node(cluster: &Cluster, request: &mut HttpRequest) -> Result<Value, HttpError> {
+    let body = parse_json_body(request).await?;
+    let node_id = parse_node_id(&body)?;
     let addr = body["addr"].as_str().unwrap_or_default().to_string();
     if addr.is_empty() {
         return Err(HttpError::Body("addr: expected host:port".to_string()));
@@ -280,29 +280,29 @@ async fn add_node(cluster: &Cluster, request: &mut Received) -> Result<Value, Ht
         change: Some(Change::Add(member)),
         ..ChangeMembersRequest::default()
     };
-    let answer = change_members(cluster, request).await?;
+    let response = change_members(cluster, request).await?;
     Ok(json!({
         "node_id": node_id,
         "addr": addr,
-        "added_as_learner": !answer.was_member,
-        "promoted_to_voter": answer.remaining_voters.contains(&node_id),
-        "leader_id": answer.leader_node_id,
-        "heard": answer.is_heard,
+        "added_as_learner": !response.was_member,
+        "promoted_to_voter": response.remaining_voters.contains(&node_id),
+        "leader_id": response.leader_node_id,
+        "heard": response.is_heard,
     }))
 }
 
-async fn remove_node(cluster: &Cluster, request: &mut Received) -> Result<Value, HttpError> {
-    let body = body_of(request).await?;
-    let node_id = node_id(&body)?;
+async fn remove_node(cluster: &Cluster, request: &mut HttpRequest) -> Result<Value, HttpError> {
+    let body = parse_json_body(request).await?;
+    let node_id = parse_node_id(&body)?;
     let request = ChangeMembersRequest {
         change: Some(Change::Remove(node_id)),
         remove_addr: body["addr"].as_str().unwrap_or_default().to_string(),
     };
-    let answer = change_members(cluster, request).await?;
+    let response = change_members(cluster, request).await?;
     Ok(json!({
         "node_id": node_id,
-        "removed_from_voters": answer.was_member,
-        "leader_id": answer.leader_node_id,
-        "remaining_voters": answer.remaining_voters,
+        "removed_from_voters": response.was_member,
+        "leader_id": response.leader_node_id,
+        "remaining_voters": response.remaining_voters,
     }))
 }

@@ -14,16 +14,16 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::backup::check_exists;
 use crate::http::common::error::HttpError;
-use crate::http::common::request::Received;
-use crate::http::common::response::{Answer, json};
+use crate::http::common::request::HttpRequest;
+use crate::http::common::response::{HttpResponse, json};
 
 /// The number of compaction requests that may run or wait.
-const REQUESTS_MAX: usize = 16;
+const MAX_PENDING_REQUESTS: usize = 16;
 /// The longest time to wait for the end of a compaction. Clients that want to wait longer can repeat the request.
-const WAIT_MAX: Duration = Duration::from_secs(300);
+const MAX_WAIT: Duration = Duration::from_secs(300);
 
 /// `GET /api/v1/storage`.
-pub fn usage(engine: &Engine) -> Answer {
+pub fn usage(engine: &Engine) -> HttpResponse {
     // Blocks on writes, as queries do.
     let databases = tokio::task::block_in_place(|| engine.usage(|_| true));
     json(StatusCode::OK, &json!({ "databases": databases }))
@@ -32,7 +32,7 @@ pub fn usage(engine: &Engine) -> Answer {
 /// The body of `POST /api/v1/compact`: the files to compact, and how long to wait.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct Wanted {
+struct CompactionRequest {
     db: Option<String>,
     rp: Option<String>,
     measurement: Option<String>,
@@ -46,29 +46,29 @@ struct Wanted {
 }
 
 /// The result of a compaction; `None` while it is pending.
-type End = watch::Receiver<Option<Result<(), StorageError>>>;
+type ResultReceiver = watch::Receiver<Option<Result<(), StorageError>>>;
 
 /// The compactions that clients have requested.
 #[derive(Clone)]
-pub struct Compactions {
+pub struct CompactionQueue {
     /// Allows one compaction at a time.
-    turn: Arc<Semaphore>,
-    places: Arc<Semaphore>,
+    run_permit: Arc<Semaphore>,
+    queue_slots: Arc<Semaphore>,
     /// The compactions that have not started yet. Identical requests share one.
-    waiting: Arc<Mutex<Vec<(Wanted, End)>>>,
+    waiting: Arc<Mutex<Vec<(CompactionRequest, ResultReceiver)>>>,
 }
 
-impl Default for Compactions {
+impl Default for CompactionQueue {
     fn default() -> Self {
         Self {
-            turn: Arc::new(Semaphore::new(1)),
-            places: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            run_permit: Arc::new(Semaphore::new(1)),
+            queue_slots: Arc::new(Semaphore::new(MAX_PENDING_REQUESTS)),
             waiting: Arc::default(),
         }
     }
 }
 
-impl Compactions {
+impl CompactionQueue {
     /// `POST /api/v1/compact`: flushes memory to files and compacts these until each time partition has a single file.
     /// Returns the remaining work. The status is 202 if the compaction takes longer than `wait_secs`; it then continues
     /// in the background.
@@ -79,38 +79,38 @@ impl Compactions {
     pub async fn handle(
         &self,
         engine: &Arc<Engine>,
-        request: &mut Received,
-    ) -> Result<Answer, HttpError> {
-        let body = request.plain_body().await?;
-        let wanted = Wanted::parse(&body)?;
-        if let Some(clock) = &wanted.clock {
+        request: &mut HttpRequest,
+    ) -> Result<HttpResponse, HttpError> {
+        let body = request.decompressed_body().await?;
+        let spec = CompactionRequest::parse(&body)?;
+        if let Some(clock) = &spec.clock {
             if clock != "ok" {
                 return Err(HttpError::Body("clock: expected \"ok\"".to_string()));
             }
             engine.confirm_clock();
             return Ok(usage(engine));
         }
-        if let Some(database) = &wanted.db {
-            check_exists(engine, database, wanted.rp.as_deref())?;
+        if let Some(database) = &spec.db {
+            check_exists(engine, database, spec.rp.as_deref())?;
         }
-        let is_wanted = wanted.filter()?;
-        let wait = Duration::from_secs(wanted.wait_secs).min(WAIT_MAX);
-        let mut end = self.begin(engine, wanted)?;
-        let is_done = match tokio::time::timeout(wait, end.wait_for(Option::is_some)).await {
+        let is_selected = spec.filter()?;
+        let wait = Duration::from_secs(spec.wait_secs).min(MAX_WAIT);
+        let mut receiver = self.enqueue(engine, spec)?;
+        let is_done = match tokio::time::timeout(wait, receiver.wait_for(Option::is_some)).await {
             Err(_) => false,
-            Ok(ended) => {
-                let merged = ended.ok().and_then(|merged| merged.clone());
-                let merged = merged.unwrap_or_else(|| Err(failed()));
-                merged.map_err(|error| HttpError::Write(WriteError::Storage(error)))?;
+            Ok(received) => {
+                let result = received.ok().and_then(|result| result.clone());
+                let result = result.unwrap_or_else(|| Err(compaction_failed()));
+                result.map_err(|error| HttpError::Write(WriteError::Storage(error)))?;
                 true
             }
         };
-        let left = tokio::task::block_in_place(|| engine.usage(|table| is_wanted(table)));
+        let usage = tokio::task::block_in_place(|| engine.usage(|table| is_selected(table)));
         let status = match is_done {
             true => StatusCode::OK,
             false => StatusCode::ACCEPTED,
         };
-        let body = json!({ "done": is_done, "databases": left });
+        let body = json!({ "done": is_done, "databases": usage });
         Ok(json(status, &body))
     }
 
@@ -118,51 +118,58 @@ impl Compactions {
     ///
     /// # Errors
     /// When too many others are waiting.
-    fn begin(&self, engine: &Arc<Engine>, wanted: Wanted) -> Result<End, HttpError> {
-        let is_wanted = wanted.filter()?;
+    fn enqueue(
+        &self,
+        engine: &Arc<Engine>,
+        spec: CompactionRequest,
+    ) -> Result<ResultReceiver, HttpError> {
+        let is_selected = spec.filter()?;
         let mut waiting = self.waiting.lock();
-        if let Some((_, end)) = waiting.iter().find(|(own, _)| own.is_of_same(&wanted)) {
-            return Ok(end.clone());
+        if let Some((_, receiver)) = waiting
+            .iter()
+            .find(|(queued, _)| queued.selects_same_files(&spec))
+        {
+            return Ok(receiver.clone());
         }
-        let place = self.places.clone().try_acquire_owned();
-        let place = place.map_err(|_| HttpError::CompactionsWait(REQUESTS_MAX))?;
-        let (ended, end) = watch::channel(None);
-        waiting.push((wanted, end.clone()));
-        let (own, engine) = (self.clone(), engine.clone());
+        let permit = self.queue_slots.clone().try_acquire_owned();
+        let permit = permit.map_err(|_| HttpError::TooManyCompactions(MAX_PENDING_REQUESTS))?;
+        let (sender, receiver) = watch::channel(None);
+        waiting.push((spec, receiver.clone()));
+        let (this, engine) = (self.clone(), engine.clone());
         tokio::spawn(async move {
-            let merged = own.merge(engine, is_wanted, ended.subscribe(), place);
+            let compaction = this.run_compaction(engine, is_selected, sender.subscribe(), permit);
             // All waiting clients may be gone.
-            ended.send_replace(Some(merged.await));
+            sender.send_replace(Some(compaction.await));
         });
-        Ok(end)
+        Ok(receiver)
     }
 
-    async fn merge(
+    async fn run_compaction(
         self,
         engine: Arc<Engine>,
-        is_wanted: impl Fn(&Table) -> bool + Send + 'static,
-        end: End,
-        _place: OwnedSemaphorePermit,
+        is_selected: impl Fn(&Table) -> bool + Send + 'static,
+        receiver: ResultReceiver,
+        _queue_permit: OwnedSemaphorePermit,
     ) -> Result<(), StorageError> {
-        let _turn = self.turn.acquire().await;
+        let _run_permit = self.run_permit.acquire().await;
         // Later requests need a new compaction, because points may have been written since.
         self.waiting
             .lock()
-            .retain(|(_, own)| !own.same_channel(&end));
-        let merge = move || {
+            .retain(|(_, queued)| !queued.same_channel(&receiver));
+        let compact = move || {
             engine.flush()?;
-            engine.compact_some(is_wanted)
+            engine.compact_tables(is_selected)
         };
-        let merged = tokio::task::spawn_blocking(merge).await;
-        merged.unwrap_or_else(|_| Err(failed()))
+        let result = tokio::task::spawn_blocking(compact).await;
+        result.unwrap_or_else(|_| Err(compaction_failed()))
     }
 }
 
-fn failed() -> StorageError {
+fn compaction_failed() -> StorageError {
     StorageError::Stopped("compaction failed".into())
 }
 
-impl Wanted {
+impl CompactionRequest {
     fn parse(body: &[u8]) -> Result<Self, HttpError> {
         if body.is_empty() {
             return Ok(Self::default());
@@ -172,25 +179,25 @@ impl Wanted {
     }
 
     /// Returns true if both requests select the same files.
-    fn is_of_same(&self, other: &Self) -> bool {
-        let files = |own: &Self| {
-            let Wanted {
+    fn selects_same_files(&self, other: &Self) -> bool {
+        let selection = |request: &Self| {
+            let CompactionRequest {
                 db,
                 rp,
                 measurement,
                 from,
                 to,
                 ..
-            } = own.clone();
+            } = request.clone();
             [db, rp, measurement, from, to]
         };
-        files(self) == files(other)
+        selection(self) == selection(other)
     }
 
     /// The selected measurements.
     fn filter(&self) -> Result<impl Fn(&Table) -> bool + Send + Sync + use<>, HttpError> {
-        let time = |name: &str, text: &Option<String>, otherwise: i64| match text {
-            None => Ok(otherwise),
+        let time = |name: &str, text: &Option<String>, default: i64| match text {
+            None => Ok(default),
             Some(text) => DateTime::parse_from_rfc3339(text)
                 .ok()
                 .and_then(|time| time.timestamp_nanos_opt())
@@ -202,21 +209,21 @@ impl Wanted {
         let to = time("to", &self.to, i64::MAX)?;
         let (database, policy) = (self.db.clone(), self.rp.clone());
         let measurement = self.measurement.clone();
-        let is_or_any = |wanted: &Option<String>, name: &str| {
-            wanted.as_deref().is_none_or(|wanted| wanted == name)
+        let matches_filter = |expected: &Option<String>, name: &str| {
+            expected.as_deref().is_none_or(|expected| expected == name)
         };
         Ok(move |table: &Table| {
             let name = table.name();
-            let is_named = is_or_any(&database, &name.database)
-                && is_or_any(&policy, &name.policy)
-                && is_or_any(&measurement, &name.measurement);
-            let is_of_all_times = from == i64::MIN && to == i64::MAX;
-            let has_times = || {
+            let name_matches = matches_filter(&database, &name.database)
+                && matches_filter(&policy, &name.policy)
+                && matches_filter(&measurement, &name.measurement);
+            let is_unbounded = from == i64::MIN && to == i64::MAX;
+            let overlaps_range = || {
                 let files = table.files();
                 let mut files = files.iter();
                 files.any(|file| file.min_time < to && file.max_time >= from)
             };
-            is_named && (is_of_all_times || has_times())
+            name_matches && (is_unbounded || overlaps_range())
         })
     }
 }
@@ -228,39 +235,54 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_asks_again_waits_for_the_same_end() {
+    async fn identical_requests_share_one_compaction() {
         let directory = tempfile::tempdir().unwrap();
         let engine = Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
-        let (engine, compactions) = (Arc::new(engine), Compactions::default());
-        let turn = compactions.turn.clone().acquire_owned().await.unwrap();
-        let of = |db: &str| Wanted {
+        let (engine, compactions) = (Arc::new(engine), CompactionQueue::default());
+        let permit = compactions
+            .run_permit
+            .clone()
+            .acquire_owned()
+            .await
+            .unwrap();
+        let request_for = |db: &str| CompactionRequest {
             db: Some(db.into()),
-            ..Wanted::default()
+            ..CompactionRequest::default()
         };
-        let mut ends = Vec::new();
-        for _ in 0..3 * REQUESTS_MAX {
-            ends.push(compactions.begin(&engine, of("a")).unwrap());
+        let mut receivers = Vec::new();
+        for _ in 0..3 * MAX_PENDING_REQUESTS {
+            receivers.push(compactions.enqueue(&engine, request_for("a")).unwrap());
         }
-        ends.push(compactions.begin(&engine, of("b")).unwrap());
-        assert_eq!(compactions.places.available_permits(), REQUESTS_MAX - 2);
-        drop(turn);
-        for mut end in ends {
-            let ended = end.wait_for(Option::is_some).await.unwrap();
-            assert!(matches!(&*ended, Some(Ok(()))));
+        receivers.push(compactions.enqueue(&engine, request_for("b")).unwrap());
+        assert_eq!(
+            compactions.queue_slots.available_permits(),
+            MAX_PENDING_REQUESTS - 2
+        );
+        drop(permit);
+        for mut receiver in receivers {
+            let result = receiver.wait_for(Option::is_some).await.unwrap();
+            assert!(matches!(&*result, Some(Ok(()))));
         }
         assert!(compactions.waiting.lock().is_empty());
     }
 
     #[test]
-    fn a_body_says_which_files_and_mistakes_in_it_are_named() {
-        assert!(Wanted::parse(b"").unwrap().filter().is_ok());
-        let wanted = br#"{"db":"a","from":"2026-01-01T00:00:00Z","wait_secs":5}"#;
-        assert!(Wanted::parse(wanted).unwrap().filter().is_ok());
-        let text = |body: &[u8]| match Wanted::parse(body).and_then(|wanted| wanted.filter()) {
+    fn request_body_is_parsed_and_errors_name_field() {
+        assert!(CompactionRequest::parse(b"").unwrap().filter().is_ok());
+        let valid_body = br#"{"db":"a","from":"2026-01-01T00:00:00Z","wait_secs":5}"#;
+        assert!(
+            CompactionRequest::parse(valid_body)
+                .unwrap()
+                .filter()
+                .is_ok()
+        );
+        let error_message = |body: &[u8]| match CompactionRequest::parse(body)
+            .and_then(|request| request.filter())
+        {
             Err(error) => error.to_string(),
             Ok(_) => panic!("invalid body was accepted"),
         };
-        assert!(text(br#"{"database":"a"}"#).contains("database"));
-        assert!(text(br#"{"to":"yesterday"}"#).contains("to: \"yesterday\""));
+        assert!(error_message(br#"{"database":"a"}"#).contains("database"));
+        assert!(error_message(br#"{"to":"yesterday"}"#).contains("to: \"yesterday\""));
     }
 }

@@ -3,17 +3,17 @@
 use bytes::Bytes;
 use http_server::layers::Authorize;
 use hyper::StatusCode;
-use import::{Answer as Decision, OPTIONS, Upload};
+use import::{FileUpload, UPLOAD_OPTIONS, WriteResponse as Decision};
 use points::line_protocol::Precision;
 use serde_json::json;
 use services::write::{BodyFormat, WriteRequest, WriteService, check_current_name};
-use storage::{Engine, OldNames, Origin};
+use storage::{Engine, OldNamePolicy, WriteOrigin};
 use tokio::runtime::Handle;
 use tower::{Service, ServiceExt};
 
 use crate::http::common::error::HttpError;
-use crate::http::common::request::{Parameters, Received};
-use crate::http::common::response::{Answer, json};
+use crate::http::common::request::{HttpRequest, RequestParameters};
+use crate::http::common::response::{HttpResponse, json};
 use crate::http::v1::write;
 
 /// `POST /api/v1/import?db=…`.
@@ -22,22 +22,22 @@ use crate::http::v1::write;
 /// When the user may not write, the database does not exist, or the file cannot be imported.
 pub async fn handle(
     service: Authorize<WriteService>,
-    request: &mut Received,
+    request: &mut HttpRequest,
     engine: &Engine,
-) -> Result<Answer, HttpError> {
+) -> Result<HttpResponse, HttpError> {
     let (target, _, level) = write::check(&request.parameters, &request.identity, engine)?;
     check_current_name(
         request.parameters.get("db").unwrap_or_default(),
         &target.database,
     )?;
-    check_names(&request.parameters)?;
+    check_parameter_names(&request.parameters)?;
     let is_dry_run = request.parameters.flag("dry_run")?;
-    let file = request.plain_file().await?;
-    let options = OPTIONS.iter().filter_map(|name| {
-        let given = request.parameters.get(&name.replace('-', "_"));
-        Some(((*name).to_string(), given?.to_string()))
+    let file = request.decompressed_file().await?;
+    let options = UPLOAD_OPTIONS.iter().filter_map(|name| {
+        let value = request.parameters.get(&name.replace('-', "_"));
+        Some(((*name).to_string(), value?.to_string()))
     });
-    let upload = Upload {
+    let upload = FileUpload {
         name: request
             .parameters
             .get("file_name")
@@ -49,18 +49,18 @@ pub async fn handle(
     let template = WriteRequest {
         migrated: None,
         identity: request.identity.clone(),
-        origin: Origin::Local,
-        passed: String::new(),
+        origin: WriteOrigin::Local,
+        delivered_by: String::new(),
         database: target.database,
         policy: target.policy,
-        old_names: OldNames::Reject,
+        old_names: OldNamePolicy::Reject,
         precision: Precision::Nanosecond,
         level,
         format: BodyFormat::LineProtocol,
         body: Bytes::new(),
     };
     let runtime = Handle::current();
-    let uploaded = tokio::task::spawn_blocking(move || {
+    let task = tokio::task::spawn_blocking(move || {
         if is_dry_run {
             return upload.preview();
         }
@@ -73,14 +73,14 @@ pub async fn handle(
             runtime.block_on(store(service.clone(), request))
         })
     });
-    let uploaded = uploaded.await.map_err(|_| HttpError::Broken)?;
-    let uploaded = uploaded.map_err(|error| HttpError::Body(error.to_string()))?;
-    Ok(json(StatusCode::OK, &json!(uploaded)))
+    let report = task.await.map_err(|_| HttpError::Internal)?;
+    let report = report.map_err(|error| HttpError::Body(error.to_string()))?;
+    Ok(json(StatusCode::OK, &json!(report)))
 }
 
 /// A misspelt `dry_run` or `timezone` would store points that are hard to remove.
-fn check_names(parameters: &Parameters) -> Result<(), HttpError> {
-    const OTHERS: [&str; 8] = [
+fn check_parameter_names(parameters: &RequestParameters) -> Result<(), HttpError> {
+    const COMMON_PARAMETERS: [&str; 8] = [
         "db",
         "rp",
         "u",
@@ -90,33 +90,33 @@ fn check_names(parameters: &Parameters) -> Result<(), HttpError> {
         "dry_run",
         "file_name",
     ];
-    let is_known = |name: &str| {
-        OTHERS.contains(&name)
-            || OPTIONS
+    let is_valid = |name: &str| {
+        COMMON_PARAMETERS.contains(&name)
+            || UPLOAD_OPTIONS
                 .iter()
                 .any(|option| option.replace('-', "_") == name)
     };
-    match parameters.names().find(|name| !is_known(name)) {
+    match parameters.names().find(|name| !is_valid(name)) {
         Some(name) => Err(HttpError::Parameter(format!("unknown parameter {name:?}"))),
         None => Ok(()),
     }
 }
 
 async fn store(mut service: Authorize<WriteService>, request: WriteRequest) -> Decision {
-    let stored = match service.ready().await {
+    let result = match service.ready().await {
         Ok(service) => service.call(request).await,
         Err(error) => Err(error),
     };
-    match stored.map_err(HttpError::from) {
+    match result.map_err(HttpError::from) {
         Ok(_) => Decision {
             status: StatusCode::NO_CONTENT.as_u16(),
-            told: String::new(),
-            refused: None,
+            message: String::new(),
+            rejected_lines: None,
         },
         Err(error) => Decision {
             status: error.status().as_u16(),
-            told: error.to_string(),
-            refused: error.refused_lines(),
+            message: error.to_string(),
+            rejected_lines: error.rejected_lines(),
         },
     }
 }

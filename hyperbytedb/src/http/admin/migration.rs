@@ -14,12 +14,12 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use services::migration::MigrationService;
 use services::write::WriteError;
-use storage::migration::{MigrationStep, Scope};
+use storage::migration::{MigrationStep, VerifyScope};
 use storage::{Engine, StorageError};
 
 use crate::http::common::error::HttpError;
-use crate::http::common::request::Received;
-use crate::http::common::response::{Answer, json};
+use crate::http::common::request::HttpRequest;
+use crate::http::common::response::{HttpResponse, json};
 use crate::http::route_table;
 
 /// # Errors
@@ -27,27 +27,33 @@ use crate::http::route_table;
 pub async fn handle(
     service: &MigrationService,
     engine: &Arc<Engine>,
-    request: &mut Received,
-) -> Result<Answer, HttpError> {
-    let operation = route_table::name_of(request.uri.path()).to_string();
+    request: &mut HttpRequest,
+) -> Result<HttpResponse, HttpError> {
+    let operation = route_table::id_segment(request.uri.path()).to_string();
     let scope = request
         .parameters
         .get("scope")
         .unwrap_or_default()
         .to_string();
-    let body = request.plain_body().await?;
+    let body = request.decompressed_body().await?;
     let (service, engine) = (service.clone(), engine.clone());
     let response = tokio::task::spawn_blocking(move || match operation.as_str() {
         "compare" => compare(&engine, &parse(scope.as_bytes())?, &body),
-        "digests" | "surplus" | "record" | "recorded" => verify(&engine, &operation, &body),
-        _ => change(&service, &operation, &body),
+        "digests" | "surplus" | "record" | "recorded" => {
+            run_local_operation(&engine, &operation, &body)
+        }
+        _ => run_cluster_operation(&service, &operation, &body),
     });
-    let response = response.await.map_err(|_| HttpError::Broken)??;
+    let response = response.await.map_err(|_| HttpError::Internal)??;
     Ok(json(StatusCode::OK, &response))
 }
 
 /// The operations that concern the whole cluster.
-fn change(service: &MigrationService, operation: &str, body: &[u8]) -> Result<Value, HttpError> {
+fn run_cluster_operation(
+    service: &MigrationService,
+    operation: &str,
+    body: &[u8],
+) -> Result<Value, HttpError> {
     match operation {
         "status" => {
             return Ok(json!(
@@ -55,10 +61,10 @@ fn change(service: &MigrationService, operation: &str, body: &[u8]) -> Result<Va
             ));
         }
         "sync" => return Ok(json!(service.sync(&parse(body)?)?)),
-        "obstacles" => return Ok(json!(service.obstacles()?)),
+        "obstacles" => return Ok(json!(service.finish_blockers()?)),
         "copy-user" => service.set_copy_password(&parse::<CopyUserRequest>(body)?.password)?,
         "replace" => {
-            let Scope {
+            let VerifyScope {
                 database,
                 policy,
                 time,
@@ -67,7 +73,7 @@ fn change(service: &MigrationService, operation: &str, body: &[u8]) -> Result<Va
             let run = source.ok_or_else(|| {
                 HttpError::Body("source: the version of a run is required".into())
             })?;
-            service.step(MigrationStep::Replace {
+            service.apply_step(MigrationStep::Replace {
                 database,
                 policy,
                 time,
@@ -76,7 +82,7 @@ fn change(service: &MigrationService, operation: &str, body: &[u8]) -> Result<Va
         }
         "complete" => {
             let CompleteRequest { run, databases } = parse(body)?;
-            service.step(MigrationStep::Verified { run, databases })?;
+            service.apply_step(MigrationStep::Verified { run, databases })?;
         }
         "close" => service.close(parse::<CloseRequest>(body)?.is_finished)?,
         _ => return Err(HttpError::NotFound),
@@ -85,7 +91,7 @@ fn change(service: &MigrationService, operation: &str, body: &[u8]) -> Result<Va
 }
 
 /// The operations that concern the points of this node.
-fn verify(engine: &Engine, operation: &str, body: &[u8]) -> Result<Value, HttpError> {
+fn run_local_operation(engine: &Engine, operation: &str, body: &[u8]) -> Result<Value, HttpError> {
     let response = match operation {
         "digests" => engine.migration_digests(&parse(body)?).map(|digests| {
             let digests = digests
@@ -114,7 +120,7 @@ fn verify(engine: &Engine, operation: &str, body: &[u8]) -> Result<Value, HttpEr
                 .map(|()| Value::Null)
         }
         _ => {
-            let scope: Scope = parse(body)?;
+            let scope: VerifyScope = parse(body)?;
             let range = engine.verified_range((&scope.database, &scope.policy), scope.time);
             range.map(|range| json!(range))
         }
@@ -123,12 +129,12 @@ fn verify(engine: &Engine, operation: &str, body: &[u8]) -> Result<Value, HttpEr
 }
 
 /// Compares a body of columnar MessagePack with the stored points.
-fn compare(engine: &Engine, scope: &Scope, body: &[u8]) -> Result<Value, HttpError> {
+fn compare(engine: &Engine, scope: &VerifyScope, body: &[u8]) -> Result<Value, HttpError> {
     let options = ColumnarOptions {
         precision: Precision::Nanosecond,
         default_time_ns: 0,
         max_points: usize::MAX,
-        unsigned: true,
+        allow_unsigned: true,
     };
     let batch =
         columnar::decode(body, &options).map_err(|error| HttpError::Body(error.to_string()))?;

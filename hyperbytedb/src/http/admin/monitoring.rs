@@ -2,25 +2,25 @@
 
 use hyper::{Method, StatusCode};
 use serde_json::json;
-use services::monitor::metrics::Scrape;
-use services::statement_summary::{Listing, Sort, Statements};
+use services::monitor::metrics::ScrapeHandler;
+use services::statement_summary::{SortKey, StatementRecorder, SummaryRequest};
 
 use crate::http::common::error::HttpError;
-use crate::http::common::request::Parameters;
-use crate::http::common::response::{Answer, json, respond};
+use crate::http::common::request::RequestParameters;
+use crate::http::common::response::{HttpResponse, json, respond};
 
 /// `GET /metrics`; 404 when `metrics.enabled` is off. `HEAD` only checks access and renders nothing.
 ///
 /// # Errors
 /// When metrics are off.
-pub fn metrics(method: &Method, scrape: Option<&Scrape>) -> Result<Answer, HttpError> {
+pub fn metrics(method: &Method, scrape: Option<&ScrapeHandler>) -> Result<HttpResponse, HttpError> {
     let scrape = scrape.ok_or(HttpError::NotFound)?;
-    let kind = "text/plain; version=0.0.4";
+    let content_type = "text/plain; version=0.0.4";
     let text = match *method == Method::HEAD {
         true => String::new(),
-        false => scrape.text(),
+        false => scrape.render(),
     };
-    Ok(respond(StatusCode::OK, kind, text))
+    Ok(respond(StatusCode::OK, content_type, text))
 }
 
 /// `GET` and `DELETE /api/v1/statements`. The list is empty if the summary is off.
@@ -29,41 +29,41 @@ pub fn metrics(method: &Method, scrape: Option<&Scrape>) -> Result<Answer, HttpE
 /// When a parameter is invalid.
 pub fn statements(
     method: &Method,
-    parameters: &Parameters,
-    statements: &Statements,
-) -> Result<Answer, HttpError> {
+    parameters: &RequestParameters,
+    statements: &StatementRecorder,
+) -> Result<HttpResponse, HttpError> {
     if *method == Method::DELETE {
         if let Some(entries) = statements.entries() {
             entries.reset();
         }
-        let kind = "text/plain; charset=utf-8";
-        return Ok(respond(StatusCode::OK, kind, "reset".to_string()));
+        let content_type = "text/plain; charset=utf-8";
+        return Ok(respond(StatusCode::OK, content_type, "reset".to_string()));
     }
-    let listing = listing(parameters)?;
-    Ok(json(StatusCode::OK, &listing.of(statements.entries())))
+    let listing = parse_listing(parameters)?;
+    Ok(json(StatusCode::OK, &listing.to_json(statements.entries())))
 }
 
-fn listing(parameters: &Parameters) -> Result<Listing<'_>, HttpError> {
-    let given = |name| parameters.get(name).filter(|value| !value.is_empty());
-    let wrong = |text: String| HttpError::Parameter(text);
-    let sort = Sort::parse(given("sort_by").unwrap_or_default());
-    let ascending = match given("order") {
+fn parse_listing(parameters: &RequestParameters) -> Result<SummaryRequest<'_>, HttpError> {
+    let non_empty = |name| parameters.get(name).filter(|value| !value.is_empty());
+    let invalid = |message: String| HttpError::Parameter(message);
+    let sort = SortKey::parse(non_empty("sort_by").unwrap_or_default());
+    let ascending = match non_empty("order") {
         None | Some("desc") => false,
         Some("asc") => true,
-        Some(_) => return Err(wrong("order must be asc or desc".to_string())),
+        Some(_) => return Err(invalid("order must be asc or desc".to_string())),
     };
-    let limit = match given("limit") {
-        None => Listing::default().limit,
+    let limit = match non_empty("limit") {
+        None => SummaryRequest::default().limit,
         Some(text) => text
             .parse()
-            .map_err(|_| wrong("limit must be a number".to_string()))?,
+            .map_err(|_| invalid("limit must be a number".to_string()))?,
     };
-    Ok(Listing {
-        sort: sort.map_err(|error| wrong(error.to_string()))?,
+    Ok(SummaryRequest {
+        sort: sort.map_err(|error| invalid(error.to_string()))?,
         ascending,
         limit,
         database: parameters.get("db"),
-        stmt_type: given("stmt_type"),
+        stmt_type: non_empty("stmt_type"),
     })
 }
 
@@ -72,7 +72,10 @@ fn listing(parameters: &Parameters) -> Result<Listing<'_>, HttpError> {
 ///
 /// # Errors
 /// When the level is invalid.
-pub fn log_level(method: &Method, parameters: &Parameters) -> Result<Answer, HttpError> {
+pub fn log_level(
+    method: &Method,
+    parameters: &RequestParameters,
+) -> Result<HttpResponse, HttpError> {
     if *method == Method::PUT {
         let level = parameters.get("level").unwrap_or_default();
         observability::tracing::set_level(level)
@@ -88,19 +91,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parameters_of_a_list_are_checked() {
+    fn statement_list_validates_parameters() {
         let status = |query| {
-            let parameters = Parameters::of_url(query);
-            let answer = statements(&Method::GET, &parameters, &Statements::default());
-            answer.map_or_else(|error| error.status(), |answer| answer.status())
+            let parameters = RequestParameters::from_query_string(query);
+            let response = statements(&Method::GET, &parameters, &StatementRecorder::default());
+            response.map_or_else(|error| error.status(), |response| response.status())
         };
         assert_eq!(status(""), StatusCode::OK);
         assert_eq!(
             status("sort_by=count&order=asc&limit=5&db=x&stmt_type=select"),
             StatusCode::OK
         );
-        for wrong in ["sort_by=colour", "order=up", "limit=many", "limit=-1"] {
-            assert_eq!(status(wrong), StatusCode::BAD_REQUEST, "{wrong}");
+        for invalid in ["sort_by=colour", "order=up", "limit=many", "limit=-1"] {
+            assert_eq!(status(invalid), StatusCode::BAD_REQUEST, "{invalid}");
         }
     }
 }

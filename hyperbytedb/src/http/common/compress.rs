@@ -7,10 +7,10 @@ use bytes::Bytes;
 use hyper::header::{ACCEPT_ENCODING, CONTENT_ENCODING, HeaderMap, HeaderValue, VARY};
 use libdeflater::{CompressionLvl, Compressor};
 
-use super::response::{Answer, AnswerBody};
+use super::response::{HttpResponse, ResponseBody};
 
 /// The sizes of bodies that are compressed at once. Larger ones would block the thread for too long.
-const BYTES: RangeInclusive<usize> = COMPRESSED_BYTES_MIN as usize..=256 << 10;
+const INLINE_SIZE_RANGE: RangeInclusive<usize> = MIN_COMPRESSED_BYTES as usize..=256 << 10;
 
 /// The compression level for streams. Higher levels take up to three times as long and save a tenth of the bytes; the
 /// lowest level produces up to twice as many.
@@ -18,47 +18,48 @@ pub const COMPRESSION_LEVEL: u8 = 2;
 
 /// The minimum size of a compressed body. Smaller ones are three packets at most, which take less time to
 /// send than to compress.
-pub const COMPRESSED_BYTES_MIN: u16 = 4_096;
+pub const MIN_COMPRESSED_BYTES: u16 = 4_096;
 
 /// Compresses a result if the client accepts gzip. InfluxDB never compresses errors.
 #[must_use]
-pub fn compress(mut answer: Answer, request: &HeaderMap) -> Answer {
-    let AnswerBody::Whole(Some(plain)) = answer.body() else {
-        return answer;
+pub fn compress(mut response: HttpResponse, request_headers: &HeaderMap) -> HttpResponse {
+    let ResponseBody::Full(Some(plain)) = response.body() else {
+        return response;
     };
-    let is_plain = !answer.headers().contains_key(CONTENT_ENCODING);
-    let pays = answer.status().is_success() && is_plain && BYTES.contains(&plain.len());
-    let packed = (pays && accepts_gzip(request)).then(|| gzip(plain));
-    let Some(packed) = packed.flatten() else {
-        return answer;
+    let is_unencoded = !response.headers().contains_key(CONTENT_ENCODING);
+    let is_worthwhile =
+        response.status().is_success() && is_unencoded && INLINE_SIZE_RANGE.contains(&plain.len());
+    let gzipped = (is_worthwhile && accepts_gzip(request_headers)).then(|| gzip(plain));
+    let Some(gzipped) = gzipped.flatten() else {
+        return response;
     };
-    *answer.body_mut() = AnswerBody::from(packed);
-    let headers = answer.headers_mut();
+    *response.body_mut() = ResponseBody::from(gzipped);
+    let headers = response.headers_mut();
     headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     headers.append(VARY, HeaderValue::from_static("accept-encoding"));
-    answer
+    response
 }
 
 /// libdeflate cannot stream, but its first level is a third faster than that of streams, and leaves fewer bytes.
 fn gzip(plain: &Bytes) -> Option<Vec<u8>> {
     let mut compressor = Compressor::new(CompressionLvl::new(1).ok()?);
-    let mut packed = vec![0; compressor.gzip_compress_bound(plain.len())];
-    let length = compressor.gzip_compress(plain, &mut packed).ok()?;
-    packed.truncate(length);
-    Some(packed)
+    let mut gzipped = vec![0; compressor.gzip_compress_bound(plain.len())];
+    let length = compressor.gzip_compress(plain, &mut gzipped).ok()?;
+    gzipped.truncate(length);
+    Some(gzipped)
 }
 
 /// Returns true if the client can read gzip.
 #[must_use]
-pub fn accepts_gzip(request: &HeaderMap) -> bool {
-    let accepted = request.get_all(ACCEPT_ENCODING).iter();
+pub fn accepts_gzip(request_headers: &HeaderMap) -> bool {
+    let accepted = request_headers.get_all(ACCEPT_ENCODING).iter();
     let mut accepted = accepted.filter_map(|value| value.to_str().ok());
     accepted.any(|value| {
-        value.split(',').any(|one| {
-            let (name, weight) = one.split_once(';').unwrap_or((one, ""));
+        value.split(',').any(|encoding| {
+            let (name, weight) = encoding.split_once(';').unwrap_or((encoding, ""));
             let weight = weight.trim().trim_start_matches("q=");
-            let is_refused = weight.parse() == Ok(0.0_f32);
-            name.trim().eq_ignore_ascii_case("gzip") && !is_refused
+            let is_excluded = weight.parse() == Ok(0.0_f32);
+            name.trim().eq_ignore_ascii_case("gzip") && !is_excluded
         })
     })
 }
@@ -70,31 +71,37 @@ mod tests {
     use hyper::StatusCode;
     use std::io::Read;
 
-    fn compressed(accept: &str, status: StatusCode, bytes: usize) -> Option<usize> {
-        let mut request = HeaderMap::new();
-        request.insert(ACCEPT_ENCODING, accept.parse().unwrap());
-        let mut answer = Answer::new(AnswerBody::from(vec![b'x'; bytes]));
-        *answer.status_mut() = status;
-        let answer = compress(answer, &request);
-        answer.headers().get(CONTENT_ENCODING)?;
-        let AnswerBody::Whole(Some(packed)) = answer.into_body() else {
+    fn decompressed_length(accept: &str, status: StatusCode, bytes: usize) -> Option<usize> {
+        let mut request_headers = HeaderMap::new();
+        request_headers.insert(ACCEPT_ENCODING, accept.parse().unwrap());
+        let mut response = HttpResponse::new(ResponseBody::from(vec![b'x'; bytes]));
+        *response.status_mut() = status;
+        let response = compress(response, &request_headers);
+        response.headers().get(CONTENT_ENCODING)?;
+        let ResponseBody::Full(Some(gzipped)) = response.into_body() else {
             panic!("expected a complete body");
         };
         let mut plain = Vec::new();
-        GzDecoder::new(packed.as_ref())
+        GzDecoder::new(gzipped.as_ref())
             .read_to_end(&mut plain)
             .unwrap();
         Some(plain.len())
     }
 
     #[test]
-    fn large_results_are_compressed_for_those_who_accept_it() {
+    fn large_success_is_compressed_if_client_accepts_gzip() {
         let ok = StatusCode::OK;
-        assert_eq!(compressed("gzip", ok, 10_000), Some(10_000));
-        assert_eq!(compressed("br, GZIP;q=0.5", ok, 10_000), Some(10_000));
-        assert_eq!(compressed("gzip;q=0", ok, 10_000), None);
-        assert_eq!(compressed("identity", ok, 10_000), None);
-        assert_eq!(compressed("gzip", ok, 1_000), None);
-        assert_eq!(compressed("gzip", StatusCode::BAD_REQUEST, 10_000), None);
+        assert_eq!(decompressed_length("gzip", ok, 10_000), Some(10_000));
+        assert_eq!(
+            decompressed_length("br, GZIP;q=0.5", ok, 10_000),
+            Some(10_000)
+        );
+        assert_eq!(decompressed_length("gzip;q=0", ok, 10_000), None);
+        assert_eq!(decompressed_length("identity", ok, 10_000), None);
+        assert_eq!(decompressed_length("gzip", ok, 1_000), None);
+        assert_eq!(
+            decompressed_length("gzip", StatusCode::BAD_REQUEST, 10_000),
+            None
+        );
     }
 }

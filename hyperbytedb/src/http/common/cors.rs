@@ -7,15 +7,15 @@ use hyper::header::{
 
 /// Allows the origin of a request that has passed the origin check. The console's header must never be listed as
 /// allowed, because that check treats it as proof of a same-origin request.
-pub fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
+pub fn allow_origin(origin: HeaderValue, headers: &mut HeaderMap) {
     const METHODS: &str = "DELETE, GET, OPTIONS, POST, PUT";
     const HEADERS: &str = "Accept, Accept-Encoding, Authorization, Content-Length, Content-Type, X-CSRF-Token, X-HTTP-Method-Override";
-    const EXPOSED: &str = "Date, X-InfluxDB-Version, X-InfluxDB-Build";
+    const EXPOSED_HEADERS: &str = "Date, X-InfluxDB-Version, X-InfluxDB-Build";
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     for (name, value) in [
         (ACCESS_CONTROL_ALLOW_METHODS, METHODS),
         (ACCESS_CONTROL_ALLOW_HEADERS, HEADERS),
-        (ACCESS_CONTROL_EXPOSE_HEADERS, EXPOSED),
+        (ACCESS_CONTROL_EXPOSE_HEADERS, EXPOSED_HEADERS),
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }

@@ -14,7 +14,7 @@ const GZIP_HEADER_BYTES: usize = 10;
 const UNEXPECTED_EOF: &str = "unexpected EOF";
 
 /// The number of bytes to inflate between two checks of the memory budget.
-const INFLATED_BYTES: usize = 256 << 10;
+const INFLATE_STEP_BYTES: usize = 256 << 10;
 
 /// Inflates a gzip body to at most `limit` bytes, which count towards the memory budget of all bodies. An empty body
 /// stays empty, because some clients label it as gzip, too.
@@ -35,32 +35,37 @@ pub fn inflate(
     if !body.starts_with(&[0x1f, 0x8b, 8]) {
         return Err(HttpError::Body("gzip: invalid header".to_string()));
     }
-    let mut plain = Vec::with_capacity(body.len().saturating_mul(4).min(INFLATED_BYTES));
-    let mut held = memory.map(BodyMemory::nothing);
+    let mut decompressed = Vec::with_capacity(body.len().saturating_mul(4).min(INFLATE_STEP_BYTES));
+    let mut reservation = memory.map(BodyMemory::empty_reservation);
     let mut decoder = MultiGzDecoder::new(body.as_ref());
     loop {
-        let room = (limit - plain.len()).saturating_add(1).min(INFLATED_BYTES);
-        let part = decoder.by_ref().take(room as u64).read_to_end(&mut plain);
-        let inflated = part.map_err(|error| {
+        let step_bytes = (limit - decompressed.len())
+            .saturating_add(1)
+            .min(INFLATE_STEP_BYTES);
+        let result = decoder
+            .by_ref()
+            .take(step_bytes as u64)
+            .read_to_end(&mut decompressed);
+        let bytes_read = result.map_err(|error| {
             HttpError::Body(match error.kind() {
                 std::io::ErrorKind::UnexpectedEof => UNEXPECTED_EOF.to_string(),
                 _ => format!("gzip: {error}"),
             })
         })?;
-        if plain.len() > limit {
+        if decompressed.len() > limit {
             return Err(HttpError::BodyTooLarge);
         }
-        if let Some(held) = &mut held {
-            held.grow(plain.len())?;
+        if let Some(reservation) = &mut reservation {
+            reservation.grow(decompressed.len())?;
         }
-        if inflated < room {
+        if bytes_read < step_bytes {
             break;
         }
     }
-    let plain = Bytes::from(plain);
-    Ok(match held {
-        Some(held) => held.keep(plain),
-        None => plain,
+    let decompressed = Bytes::from(decompressed);
+    Ok(match reservation {
+        Some(reservation) => reservation.attach_to(decompressed),
+        None => decompressed,
     })
 }
 
@@ -78,11 +83,11 @@ mod tests {
     }
 
     #[test]
-    fn gzip_is_inflated_within_the_limit_only() {
-        let packed = gzip(&vec![b'x'; 100_000]);
-        assert_eq!(inflate(&packed, 100_000, None).unwrap().len(), 100_000);
+    fn inflate_enforces_size_limit() {
+        let compressed = gzip(&vec![b'x'; 100_000]);
+        assert_eq!(inflate(&compressed, 100_000, None).unwrap().len(), 100_000);
         assert!(matches!(
-            inflate(&packed, 99_999, None),
+            inflate(&compressed, 99_999, None),
             Err(HttpError::BodyTooLarge)
         ));
         assert!(matches!(

@@ -2,7 +2,7 @@
 
 use auth::Identity;
 use bytes::Bytes;
-use http_server::layers::{BodyMemory, Replicated, RequestId, query_of};
+use http_server::layers::{BodyMemory, Replicated, RequestId, query_string};
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
@@ -11,24 +11,24 @@ use super::error::HttpError;
 use super::gzip::inflate;
 
 /// Bodies of at least this size are inflated on blocking threads, not on those that serve connections.
-const LARGE_BYTES: usize = 16 << 10;
+const BLOCKING_INFLATE_BYTES: usize = 16 << 10;
 
 /// The first bytes of a gzip file.
-const GZIP: &[u8] = &[0x1f, 0x8b];
+const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 
 /// The identity and the URL parameters of an admitted request.
 #[derive(Debug, Clone)]
-pub struct Admitted {
+pub struct Admission {
     pub identity: Identity,
-    pub parameters: Parameters,
+    pub parameters: RequestParameters,
 }
 
 /// A request with its identity.
-pub struct Received {
+pub struct HttpRequest {
     pub method: Method,
     pub uri: Uri,
     pub headers: HeaderMap,
-    pub parameters: Parameters,
+    pub parameters: RequestParameters,
     /// The identity of the sender.
     pub identity: Identity,
     /// The request id in logs.
@@ -36,23 +36,23 @@ pub struct Received {
     /// An authenticated peer has already accepted this data.
     pub replicated: bool,
     body: Bytes,
-    plain_bytes_max: usize,
+    max_decompressed_bytes: usize,
     /// The memory budget of all bodies.
     memory: Option<BodyMemory>,
 }
 
-impl Received {
-    /// Splits an [`Admitted`] request into its parts. Its body may have at most `plain_bytes_max` bytes after
+impl HttpRequest {
+    /// Splits an [`Admission`] request into its parts. Its body may have at most `max_decompressed_bytes` bytes after
     /// decompression.
-    pub fn new(request: Request<Bytes>, plain_bytes_max: usize) -> Self {
+    pub fn new(request: Request<Bytes>, max_decompressed_bytes: usize) -> Self {
         let (mut head, body) = request.into_parts();
-        let admitted = head.extensions.remove().unwrap_or_else(|| Admitted {
+        let admission = head.extensions.remove().unwrap_or_else(|| Admission {
             identity: Identity::default(),
-            parameters: Parameters::of(&head),
+            parameters: RequestParameters::from_request(&head),
         });
         Self {
-            parameters: admitted.parameters,
-            identity: admitted.identity,
+            parameters: admission.parameters,
+            identity: admission.identity,
             id: head.extensions.get::<RequestId>().cloned(),
             replicated: head.extensions.get::<Replicated>().is_some(),
             method: head.method,
@@ -60,17 +60,17 @@ impl Received {
             headers: head.headers,
             memory: head.extensions.get::<BodyMemory>().cloned(),
             body,
-            plain_bytes_max,
+            max_decompressed_bytes,
         }
     }
 
     /// Returns true if a parameter is `true`.
-    pub fn asks(&self, name: &str) -> bool {
+    pub fn is_param_true(&self, name: &str) -> bool {
         self.parameters.get(name) == Some("true")
     }
 
     /// Returns the body as it was sent, or an empty one on later calls.
-    pub fn body(&mut self) -> Bytes {
+    pub fn take_body(&mut self) -> Bytes {
         std::mem::take(&mut self.body)
     }
 
@@ -79,36 +79,36 @@ impl Received {
     /// # Errors
     /// When the body has another encoding, is not valid gzip, inflates beyond the limit, or the memory budget is
     /// exhausted.
-    pub async fn plain_body(&mut self) -> Result<Bytes, HttpError> {
-        let is_packed = is_gzip(&self.headers)?;
-        self.plain(is_packed).await
+    pub async fn decompressed_body(&mut self) -> Result<Bytes, HttpError> {
+        let is_compressed = is_gzip(&self.headers)?;
+        self.decompress_if(is_compressed).await
     }
 
-    /// Like [`Received::plain_body`], but also recognizes gzip by its content, because browsers send files as they are.
+    /// Like [`HttpRequest::decompressed_body`], but also recognizes gzip by its content, because browsers send files as they are.
     ///
     /// # Errors
-    /// Like [`Received::plain_body`].
-    pub async fn plain_file(&mut self) -> Result<Bytes, HttpError> {
-        let is_packed = is_gzip(&self.headers)? || self.body.starts_with(GZIP);
-        self.plain(is_packed).await
+    /// Like [`HttpRequest::decompressed_body`].
+    pub async fn decompressed_file(&mut self) -> Result<Bytes, HttpError> {
+        let is_compressed = is_gzip(&self.headers)? || self.body.starts_with(GZIP_MAGIC);
+        self.decompress_if(is_compressed).await
     }
 
-    async fn plain(&mut self, is_packed: bool) -> Result<Bytes, HttpError> {
-        let body = self.body();
-        if !is_packed {
+    async fn decompress_if(&mut self, is_compressed: bool) -> Result<Bytes, HttpError> {
+        let body = self.take_body();
+        if !is_compressed {
             return Ok(body);
         }
-        let (limit, memory) = (self.plain_bytes_max, self.memory.clone());
-        if body.len() < LARGE_BYTES {
+        let (limit, memory) = (self.max_decompressed_bytes, self.memory.clone());
+        if body.len() < BLOCKING_INFLATE_BYTES {
             return inflate(&body, limit, memory.as_ref());
         }
-        let inflated = tokio::task::spawn_blocking(move || inflate(&body, limit, memory.as_ref()));
-        inflated.await.unwrap_or(Err(HttpError::Broken))
+        let task = tokio::task::spawn_blocking(move || inflate(&body, limit, memory.as_ref()));
+        task.await.unwrap_or(Err(HttpError::Internal))
     }
 
     /// The maximum size of a body after decompression, in bytes.
-    pub fn plain_bytes_max(&self) -> usize {
-        self.plain_bytes_max
+    pub fn max_decompressed_bytes(&self) -> usize {
+        self.max_decompressed_bytes
     }
 }
 
@@ -121,7 +121,7 @@ fn is_gzip(headers: &HeaderMap) -> Result<bool, HttpError> {
             match encoding {
                 "" | "identity" => {}
                 "gzip" | "x-gzip" if !is_gzip => is_gzip = true,
-                _ => return Err(HttpError::ContentEncoding(text)),
+                _ => return Err(HttpError::UnsupportedEncoding(text)),
             }
         }
     }
@@ -130,18 +130,18 @@ fn is_gzip(headers: &HeaderMap) -> Result<bool, HttpError> {
 
 /// Parameters by name. Those of the form body precede those of the URL, and the first non-empty value of a name counts.
 #[derive(Debug, Clone, Default)]
-pub struct Parameters(Vec<(String, String)>);
+pub struct RequestParameters(Vec<(String, String)>);
 
-impl Parameters {
+impl RequestParameters {
     /// The parameters in a request's URL.
     #[must_use]
-    pub fn of(request: &Parts) -> Self {
-        Self::of_url(query_of(&request.uri, &request.extensions))
+    pub fn from_request(request: &Parts) -> Self {
+        Self::from_query_string(query_string(&request.uri, &request.extensions))
     }
 
     /// The parameters in a query string.
     #[must_use]
-    pub fn of_url(query: &str) -> Self {
+    pub fn from_query_string(query: &str) -> Self {
         let pairs = url::form_urlencoded::parse(query.as_bytes());
         Self(pairs.into_owned().collect())
     }
@@ -160,8 +160,8 @@ impl Parameters {
             // Clients send empty values for unset parameters.
             let form: Vec<_> = form.filter(|(_, value)| !value.is_empty()).collect();
             self.0.splice(0..0, form);
-        } else if let Some(boundary) = boundary_of(content_type) {
-            let parts = parts_of(body, boundary)?;
+        } else if let Some(boundary) = multipart_boundary(content_type) {
+            let parts = parse_multipart(body, boundary)?;
             self.0.splice(0..0, parts);
         }
         Ok(())
@@ -181,13 +181,14 @@ impl Parameters {
     /// # Errors
     /// When a value is neither `true` nor `false`.
     pub fn flag(&self, name: &str) -> Result<bool, HttpError> {
-        self.all(name).try_fold(false, |is_set, value| match value {
-            "true" => Ok(true),
-            "false" => Ok(is_set),
-            _ => Err(HttpError::Parameter(format!(
-                "{name} must be true or false, not {value:?}"
-            ))),
-        })
+        self.get_all(name)
+            .try_fold(false, |is_set, value| match value {
+                "true" => Ok(true),
+                "false" => Ok(is_set),
+                _ => Err(HttpError::Parameter(format!(
+                    "{name} must be true or false, not {value:?}"
+                ))),
+            })
     }
 
     pub fn names(&self) -> impl Iterator<Item = &str> {
@@ -195,13 +196,13 @@ impl Parameters {
     }
 
     /// All values of a parameter, including empty ones in the URL.
-    pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+    pub fn get_all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         let pairs = self.0.iter().filter(move |(key, _)| key == name);
         pairs.map(|(_, value)| value.as_str())
     }
 }
 
-fn boundary_of(content_type: &str) -> Option<&str> {
+fn multipart_boundary(content_type: &str) -> Option<&str> {
     let rest = content_type.strip_prefix("multipart/form-data")?;
     let boundary = rest
         .split(';')
@@ -210,7 +211,7 @@ fn boundary_of(content_type: &str) -> Option<&str> {
 }
 
 /// The parts of a multipart body by name.
-fn parts_of(body: &[u8], boundary: &str) -> Result<Vec<(String, String)>, HttpError> {
+fn parse_multipart(body: &[u8], boundary: &str) -> Result<Vec<(String, String)>, HttpError> {
     let text = std::str::from_utf8(body)
         .map_err(|_| HttpError::Body("a multipart body must be UTF-8".to_string()))?;
     let delimiter = format!("--{boundary}");
@@ -236,8 +237,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_is_gzip_or_plain() {
-        let of = |values: &[&'static str]| {
+    fn only_gzip_and_identity_encodings_are_accepted() {
+        let check = |values: &[&'static str]| {
             let mut headers = HeaderMap::new();
             for value in values {
                 headers.append(CONTENT_ENCODING, value.parse().unwrap());
@@ -245,10 +246,10 @@ mod tests {
             is_gzip(&headers).map_err(|error| error.status().as_u16())
         };
         for plain in [&[][..], &[""], &["identity"]] {
-            assert_eq!(of(plain), Ok(false));
+            assert_eq!(check(plain), Ok(false));
         }
         for gzip in [["gzip"], ["GZip"], ["x-gzip"], ["identity, gzip"]] {
-            assert_eq!(of(&gzip), Ok(true));
+            assert_eq!(check(&gzip), Ok(true));
         }
         for other in [
             &["snappy"][..],
@@ -257,18 +258,18 @@ mod tests {
             &["gzip, gzip"],
             &["gzip", "br"],
         ] {
-            assert_eq!(of(other), Err(415));
+            assert_eq!(check(other), Err(415));
         }
     }
 
     #[test]
-    fn form_values_win_and_empty_ones_do_not_count() {
+    fn non_empty_form_values_override_url_values() {
         let mut headers = HeaderMap::new();
         headers.insert(
             CONTENT_TYPE,
             "application/x-www-form-urlencoded".parse().unwrap(),
         );
-        let mut parameters = Parameters::of_url("db=a&epoch=ms&rp=&q=x%20y");
+        let mut parameters = RequestParameters::from_query_string("db=a&epoch=ms&rp=&q=x%20y");
         parameters
             .add_form(&headers, &Bytes::from("q=SELECT+1&db="))
             .unwrap();
@@ -278,14 +279,14 @@ mod tests {
     }
 
     #[test]
-    fn a_multipart_file_is_the_query() {
+    fn query_is_read_from_multipart_file() {
         let mut headers = HeaderMap::new();
         headers.insert(
             CONTENT_TYPE,
             "multipart/form-data; boundary=XX".parse().unwrap(),
         );
         let body = "--XX\r\nContent-Disposition: form-data; name=\"q\"; filename=\"f\"\r\nContent-Type: text/plain\r\n\r\nSHOW DATABASES\r\n--XX--\r\n";
-        let mut parameters = Parameters::default();
+        let mut parameters = RequestParameters::default();
         parameters.add_form(&headers, &Bytes::from(body)).unwrap();
         assert_eq!(parameters.get("q"), Some("SHOW DATABASES"));
     }

@@ -8,74 +8,78 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
-use services::statements::Chunk;
+use services::statements::ResponseChunk;
 use tokio::sync::mpsc;
 
 /// A response to the client.
-pub type Answer = Response<AnswerBody>;
+pub type HttpResponse = Response<ResponseBody>;
 
 /// The body of a response.
 #[derive(Debug)]
-pub enum AnswerBody {
-    Whole(Option<Bytes>),
+pub enum ResponseBody {
+    Full(Option<Bytes>),
     Chunks {
-        ready: Option<Bytes>,
-        chunks: mpsc::Receiver<Chunk>,
+        first_chunk: Option<Bytes>,
+        chunks: mpsc::Receiver<ResponseChunk>,
     },
 }
 
 /// Creates a response with a body of the given media type.
 #[must_use]
-pub fn respond(status: StatusCode, kind: &'static str, body: impl Into<AnswerBody>) -> Answer {
-    let mut answer = Response::new(body.into());
-    *answer.status_mut() = status;
-    answer
+pub fn respond(
+    status: StatusCode,
+    content_type: &'static str,
+    body: impl Into<ResponseBody>,
+) -> HttpResponse {
+    let mut response = Response::new(body.into());
+    *response.status_mut() = status;
+    response
         .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    answer
+        .insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
 }
 
 /// A response without a body.
-pub fn no_content() -> Answer {
+pub fn no_content() -> HttpResponse {
     // InfluxDB sets the content type even on empty responses, and some clients check it.
     respond(
         StatusCode::NO_CONTENT,
         "application/json",
-        AnswerBody::empty(),
+        ResponseBody::empty(),
     )
 }
 
 /// A JSON response.
-pub fn json(status: StatusCode, value: &serde_json::Value) -> Answer {
+pub fn json(status: StatusCode, value: &serde_json::Value) -> HttpResponse {
     respond(status, "application/json", format!("{value}\n"))
 }
 
-impl AnswerBody {
+impl ResponseBody {
     #[must_use]
     pub fn empty() -> Self {
-        AnswerBody::Whole(None)
+        ResponseBody::Full(None)
     }
 }
 
-impl From<Bytes> for AnswerBody {
+impl From<Bytes> for ResponseBody {
     fn from(bytes: Bytes) -> Self {
-        AnswerBody::Whole(Some(bytes))
+        ResponseBody::Full(Some(bytes))
     }
 }
 
-impl From<Vec<u8>> for AnswerBody {
+impl From<Vec<u8>> for ResponseBody {
     fn from(bytes: Vec<u8>) -> Self {
-        AnswerBody::Whole(Some(Bytes::from(bytes)))
+        ResponseBody::Full(Some(Bytes::from(bytes)))
     }
 }
 
-impl From<String> for AnswerBody {
+impl From<String> for ResponseBody {
     fn from(text: String) -> Self {
-        AnswerBody::Whole(Some(Bytes::from(text)))
+        ResponseBody::Full(Some(Bytes::from(text)))
     }
 }
 
-impl Body for AnswerBody {
+impl Body for ResponseBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -84,18 +88,23 @@ impl Body for AnswerBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         match self.get_mut() {
-            AnswerBody::Whole(bytes) => {
+            ResponseBody::Full(bytes) => {
                 Poll::Ready(bytes.take().map(|bytes| Ok(Frame::data(bytes))))
             }
-            AnswerBody::Chunks { ready, chunks } => {
-                if let Some(bytes) = ready.take() {
+            ResponseBody::Chunks {
+                first_chunk,
+                chunks,
+            } => {
+                if let Some(bytes) = first_chunk.take() {
                     return Poll::Ready(Some(Ok(Frame::data(bytes))));
                 }
                 chunks.poll_recv(context).map(|chunk| {
                     chunk.map(|chunk| match chunk {
-                        Chunk::Part(bytes) | Chunk::Last(bytes) => Ok(Frame::data(bytes)),
+                        ResponseChunk::Part(bytes) | ResponseChunk::Last(bytes) => {
+                            Ok(Frame::data(bytes))
+                        }
                         // Only possible as the first chunk, which was handled before.
-                        Chunk::Unavailable(_) => Ok(Frame::data(Bytes::new())),
+                        ResponseChunk::Unavailable(_) => Ok(Frame::data(Bytes::new())),
                     })
                 })
             }
@@ -103,15 +112,15 @@ impl Body for AnswerBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        matches!(self, AnswerBody::Whole(None))
+        matches!(self, ResponseBody::Full(None))
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            AnswerBody::Whole(bytes) => {
+            ResponseBody::Full(bytes) => {
                 SizeHint::with_exact(bytes.as_ref().map_or(0, |bytes| bytes.len() as u64))
             }
-            AnswerBody::Chunks { .. } => SizeHint::default(),
+            ResponseBody::Chunks { .. } => SizeHint::default(),
         }
     }
 }

@@ -5,21 +5,21 @@ use services::write::WriteError;
 use storage::Engine;
 
 use super::error::HttpError;
-use super::request::Parameters;
+use super::request::RequestParameters;
 
 /// A database and, if the request names one, a policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Target {
+pub struct RequestTarget {
     pub database: String,
     pub policy: Option<String>,
 }
 
-impl Target {
+impl RequestTarget {
     /// Parses the parameters `db` and `rp` of InfluxDB 1.x.
     ///
     /// # Errors
     /// When `db` is missing.
-    pub fn of_database(parameters: &Parameters) -> Result<Self, HttpError> {
+    pub fn from_db_params(parameters: &RequestParameters) -> Result<Self, HttpError> {
         let database = parameters.get("db").ok_or(WriteError::DatabaseRequired)?;
         Ok(Self {
             database: database.to_string(),
@@ -31,15 +31,15 @@ impl Target {
     ///
     /// # Errors
     /// When it contains no database.
-    pub fn of_bucket(parameters: &Parameters) -> Result<Self, HttpError> {
-        Self::of_bucket_name(parameters.get("bucket").unwrap_or_default())
+    pub fn from_bucket_param(parameters: &RequestParameters) -> Result<Self, HttpError> {
+        Self::from_bucket_name(parameters.get("bucket").unwrap_or_default())
     }
 
-    /// Like [`Target::of_bucket`], but takes the name itself.
+    /// Like [`RequestTarget::from_bucket_param`], but takes the name itself.
     ///
     /// # Errors
-    /// Like [`Target::of_bucket`].
-    pub fn of_bucket_name(bucket: &str) -> Result<Self, HttpError> {
+    /// Like [`RequestTarget::from_bucket_param`].
+    pub fn from_bucket_name(bucket: &str) -> Result<Self, HttpError> {
         let (database, policy) = match bucket.split_once('/') {
             Some(("", _)) => {
                 return Err(HttpError::Bucket(format!(
@@ -64,14 +64,14 @@ impl Target {
     ///
     /// # Errors
     /// When the user lacks the privilege, or the database does not exist.
-    pub fn for_write(self, identity: &Identity, engine: &Engine) -> Result<Self, HttpError> {
+    pub fn authorize_write(self, identity: &Identity, engine: &Engine) -> Result<Self, HttpError> {
         match engine.write_target(&self.database) {
-            Ok(database) if identity.writes(&database) => Ok(Self { database, ..self }),
-            found => {
+            Ok(database) if identity.can_write(&database) => Ok(Self { database, ..self }),
+            lookup => {
                 // Checked first, so that users without the privilege cannot find out whether a database exists. It
                 // passes for an old name only if the request began before the rename.
                 may_write(identity, &self.database)?;
-                found.map_err(WriteError::Storage)?;
+                lookup.map_err(WriteError::Storage)?;
                 Ok(self)
             }
         }
@@ -83,18 +83,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bucket_is_a_database_with_or_without_a_policy() {
-        let of = |name: &str| Target::of_bucket_name(name).map(|t| (t.database, t.policy));
+    fn bucket_name_parses_with_optional_policy() {
+        let parse = |name: &str| {
+            RequestTarget::from_bucket_name(name).map(|target| (target.database, target.policy))
+        };
         let pair = |database: &str, policy: Option<&str>| {
             (database.to_string(), policy.map(str::to_string))
         };
-        assert_eq!(of("db").unwrap(), pair("db", None));
-        assert_eq!(of("db/").unwrap(), pair("db", None));
-        assert_eq!(of("db/week").unwrap(), pair("db", Some("week")));
-        assert_eq!(of("db/a/b").unwrap(), pair("db", Some("a/b")));
-        assert!(of("").unwrap_err().to_string().contains("missing a slash"));
+        assert_eq!(parse("db").unwrap(), pair("db", None));
+        assert_eq!(parse("db/").unwrap(), pair("db", None));
+        assert_eq!(parse("db/week").unwrap(), pair("db", Some("week")));
+        assert_eq!(parse("db/a/b").unwrap(), pair("db", Some("a/b")));
         assert!(
-            of("/rp")
+            parse("")
+                .unwrap_err()
+                .to_string()
+                .contains("missing a slash")
+        );
+        assert!(
+            parse("/rp")
                 .unwrap_err()
                 .to_string()
                 .contains("empty database")

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use auth::{AuthError, Credentials, Exposed, Forbidden, Identity, Person, Users};
-use http_server::layers::{Gate, HeadError, PeerCertificate, Peers};
+use auth::{
+    AuthError, AuthenticatedUser, Authenticator, Credentials, Forbidden, Identity, PublicRoutes,
+};
+use http_server::layers::{AuthGate, HeadError, PeerAuth, PeerCertificate};
 use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response};
@@ -14,35 +16,35 @@ use storage::Engine;
 
 use crate::http::common::cors;
 use crate::http::common::error::HttpError;
-use crate::http::common::format::Format;
-use crate::http::common::request::{Admitted, Parameters};
-use crate::http::common::response::AnswerBody;
-use crate::http::dispatch::{check_head, count_answer, count_request};
-use crate::http::route_table::{self, Access};
+use crate::http::common::format::ResponseFormat;
+use crate::http::common::request::{Admission, RequestParameters};
+use crate::http::common::response::ResponseBody;
+use crate::http::dispatch::{check_head, count_request, count_response};
+use crate::http::route_table::{self, RouteAccess};
 
 /// Requires credentials where a route needs them. Also rejects every request that can be rejected by its head alone,
 /// before its body is read.
 #[derive(Clone)]
 pub struct HttpGate {
-    pub users: Arc<Users>,
+    pub users: Arc<Authenticator>,
     pub engine: Arc<Engine>,
     /// `None` for a standalone node.
     pub cluster: Option<Arc<Cluster>>,
     /// The criteria for trusted nodes.
-    pub peers: Peers,
-    pub exposed: Exposed,
+    pub peers: PeerAuth,
+    pub exposed: PublicRoutes,
     pub statistics: Arc<Statistics>,
 }
 
 /// The users that may access a path. Unknown paths require a user, too, so that anonymous clients cannot probe for
 /// routes.
-fn access_of(path: &str, method: &Method, exposed: Exposed) -> Access {
+fn required_access(path: &str, method: &Method, exposed: PublicRoutes) -> RouteAccess {
     if method == Method::OPTIONS {
-        return Access::Anybody;
+        return RouteAccess::Public;
     }
     let route = route_table::find(path);
-    route.map_or(Access::Users, |route| {
-        route.access.in_force(method, exposed)
+    route.map_or(RouteAccess::Users, |route| {
+        route.access.effective(method, exposed)
     })
 }
 
@@ -54,22 +56,22 @@ impl HttpGate {
             .check::<PeerCertificate>(&request.headers, &request.extensions)?;
         let is_node = self
             .peers
-            .knows::<PeerCertificate>(&request.headers, &request.extensions);
-        let of_nodes = match path {
+            .is_authenticated::<PeerCertificate>(&request.headers, &request.extensions);
+        let is_peer_request = match path {
             "/write" => peer.is_some(),
             "/cluster/nodes" => is_node,
             _ => false,
         };
-        if of_nodes && self.cluster.is_some() {
+        if is_peer_request && self.cluster.is_some() {
             // Authenticated nodes need no user.
             return Ok(Identity::Server);
         }
-        let access = access_of(path, &request.method, self.exposed);
-        if access == Access::Anybody {
-            return Ok(Identity::Nobody);
+        let access = required_access(path, &request.method, self.exposed);
+        if access == RouteAccess::Public {
+            return Ok(Identity::Anonymous);
         }
         let identity = self.identify_user(request).await?;
-        if access == Access::Users || identity.is_admin() {
+        if access == RouteAccess::Users || identity.is_admin() {
             return Ok(identity);
         }
         Err(match identity.name() {
@@ -88,23 +90,25 @@ impl HttpGate {
     /// therefore asks the cluster whether there is one, because otherwise a stranger could create an admin for all
     /// nodes.
     async fn identify_user(&self, request: &Parts) -> Result<Identity, HttpError> {
-        if let Some(cluster) = self.cluster.as_ref().filter(|_| self.users.are_required()) {
+        if let Some(cluster) = self.cluster.as_ref().filter(|_| self.users.is_enabled()) {
             // The user may have been dropped while this node was down.
             cluster.wait_for_first_catch_up().await;
         }
         let identity = self.users.identify(request).await?;
         if identity == Identity::Server && is_copy_user(request) {
-            return Ok(Identity::Person(Arc::new(Person::unprivileged(COPY_USER))));
+            return Ok(Identity::User(Arc::new(AuthenticatedUser::unprivileged(
+                COPY_USER,
+            ))));
         }
         let Some(cluster) = self
             .cluster
             .as_ref()
-            .filter(|_| identity == Identity::Nobody)
+            .filter(|_| identity == Identity::Anonymous)
         else {
             return Ok(identity);
         };
-        let known = cluster.catch_up().await;
-        known.map_err(|error| AuthError::NoAdminYet(error.to_string()))?;
+        let result = cluster.catch_up().await;
+        result.map_err(|error| AuthError::NoAdminYet(error.to_string()))?;
         Ok(self.users.identify(request).await?)
     }
 }
@@ -112,51 +116,51 @@ impl HttpGate {
 /// Even without authentication, the name of this user marks the copies of a migration.
 fn is_copy_user(request: &Parts) -> bool {
     request.headers.contains_key(AUTHORIZATION)
-        && matches!(Credentials::of(request), Ok(Credentials::Password { user, .. }) if user == COPY_USER)
+        && matches!(Credentials::from_request(request), Ok(Credentials::Password { user, .. }) if user == COPY_USER)
 }
 
-fn refuse(request: &Parts, error: &HttpError, pretty: bool) -> Response<AnswerBody> {
-    let mut answer = error.answer(Format::of(&request.headers, pretty));
+fn reject(request: &Parts, error: &HttpError, pretty: bool) -> Response<ResponseBody> {
+    let mut response = error.to_response(ResponseFormat::from_headers(&request.headers, pretty));
     if let Some(origin) = request.headers.get(ORIGIN) {
-        cors::allow(origin.clone(), answer.headers_mut());
+        cors::allow_origin(origin.clone(), response.headers_mut());
     }
-    answer
+    response
 }
 
-impl Gate<AnswerBody> for HttpGate {
-    type Pass = Admitted;
+impl AuthGate<ResponseBody> for HttpGate {
+    type Extension = Admission;
 
-    async fn admit(&self, request: &Parts) -> Result<Admitted, Response<AnswerBody>> {
+    async fn admit(&self, request: &Parts) -> Result<Admission, Response<ResponseBody>> {
         if let Some(error) = request.extensions.get::<HeadError>() {
             self.statistics.requests.add(1);
             self.statistics.client_errors.add(1);
-            return Err(refuse(request, &HttpError::Head(*error), false));
+            return Err(reject(request, &HttpError::Head(*error), false));
         }
         let identity = self.identify(request).await.map_err(|error| {
             self.statistics.requests.add(1);
             self.statistics.authentication_failures.add(1);
-            refuse(request, &error, false)
+            reject(request, &error, false)
         })?;
-        let admitted = Admitted {
+        let admitted = Admission {
             identity,
-            parameters: Parameters::of(request),
+            parameters: RequestParameters::from_request(request),
         };
-        let mut checked = check_head(request, &admitted, &self.engine);
-        if let (Some(cluster), Err(error)) = (&self.cluster, &checked)
-            && error.is_of_missing_database()
+        let mut result = check_head(request, &admitted, &self.engine);
+        if let (Some(cluster), Err(error)) = (&self.cluster, &result)
+            && error.is_database_not_found()
         {
             // The database may have been created through another node.
-            checked = match cluster.catch_up().await {
+            result = match cluster.catch_up().await {
                 Ok(()) => check_head(request, &admitted, &self.engine),
                 Err(error) => Err(error.into()),
             };
         }
-        checked.map_err(|error| {
+        result.map_err(|error| {
             count_request(request.uri.path(), &request.method, &self.statistics);
             let pretty = admitted.parameters.get("pretty") == Some("true");
-            let answer = refuse(request, &error, pretty);
-            count_answer(answer.status(), &self.statistics);
-            answer
+            let response = reject(request, &error, pretty);
+            count_response(response.status(), &self.statistics);
+            response
         })?;
         Ok(admitted)
     }
@@ -167,22 +171,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_configuration_opens_routes_and_unknown_ones_are_for_users() {
-        let closed = Exposed::default();
-        let open = Exposed {
+    fn access_follows_config_and_unknown_paths_need_user() {
+        let closed = PublicRoutes::default();
+        let open = PublicRoutes {
             metrics: true,
             statements: true,
         };
-        let of = |path, exposed| access_of(path, &Method::GET, exposed);
-        assert_eq!(of("/ping", closed), Access::Anybody);
-        assert_eq!(of("/query", open), Access::Users);
-        assert_eq!(of("/surprise", open), Access::Users);
-        assert_eq!(of("/metrics", open), Access::Anybody);
-        assert_eq!(of("/metrics", closed), Access::Users);
-        assert_eq!(of("/api/v1/statements", closed), Access::Admins);
-        assert_eq!(of("/api/v1/statements", open), Access::Anybody);
-        let reset = access_of("/api/v1/statements", &Method::DELETE, open);
-        assert_eq!(reset, Access::Admins);
+        let access = |path, exposed| required_access(path, &Method::GET, exposed);
+        assert_eq!(access("/ping", closed), RouteAccess::Public);
+        assert_eq!(access("/query", open), RouteAccess::Users);
+        assert_eq!(access("/surprise", open), RouteAccess::Users);
+        assert_eq!(access("/metrics", open), RouteAccess::Public);
+        assert_eq!(access("/metrics", closed), RouteAccess::Users);
+        assert_eq!(access("/api/v1/statements", closed), RouteAccess::Admins);
+        assert_eq!(access("/api/v1/statements", open), RouteAccess::Public);
+        let reset = required_access("/api/v1/statements", &Method::DELETE, open);
+        assert_eq!(reset, RouteAccess::Admins);
         for path in [
             "/api/v1/continuous_queries",
             "/api/v1/storage",
@@ -191,11 +195,11 @@ mod tests {
             "/api/v1/backup",
             "/api/v1/export",
         ] {
-            assert_eq!(of(path, open), Access::Admins, "{path}");
+            assert_eq!(access(path, open), RouteAccess::Admins, "{path}");
         }
-        assert_eq!(of("/debug/vars", open), Access::Admins);
-        assert_eq!(of("/internal/drain", open), Access::Admins);
-        let preflight = access_of("/query", &Method::OPTIONS, closed);
-        assert_eq!(preflight, Access::Anybody);
+        assert_eq!(access("/debug/vars", open), RouteAccess::Admins);
+        assert_eq!(access("/internal/drain", open), RouteAccess::Admins);
+        let preflight = required_access("/query", &Method::OPTIONS, closed);
+        assert_eq!(preflight, RouteAccess::Public);
     }
 }

@@ -9,9 +9,9 @@ use hyper::{Method, Request};
 use storage::{Engine, Schema};
 
 use crate::http::common::error::HttpError;
-use crate::http::common::format::Format;
-use crate::http::common::response::{Answer, AnswerBody};
-use crate::http::route_table::{self, Action};
+use crate::http::common::format::ResponseFormat;
+use crate::http::common::response::{HttpResponse, ResponseBody};
+use crate::http::route_table::{self, RouteAction};
 
 /// Exempts the console's page from the check, and all routes of a node that credentials protect.
 pub struct HttpOriginGuard {
@@ -33,12 +33,12 @@ impl HttpOriginGuard {
 /// Any page may link to the console, whose page holds no data.
 fn opens_console<B>(request: &Request<B>) -> bool {
     let action = route_table::find(request.uri().path()).map(|route| route.action);
-    matches!(action, Some(Action::Console | Action::Root))
+    matches!(action, Some(RouteAction::Console | RouteAction::Root))
         && request.method() == Method::GET
         && !request.headers().contains_key(ORIGIN)
 }
 
-impl OriginGuard<AnswerBody> for HttpOriginGuard {
+impl OriginGuard<ResponseBody> for HttpOriginGuard {
     fn is_exempt<In>(&self, request: &Request<In>) -> bool {
         // Until there is an admin, anybody can create one.
         opens_console(request)
@@ -46,7 +46,7 @@ impl OriginGuard<AnswerBody> for HttpOriginGuard {
     }
 
     /// The response has no CORS headers, so the page cannot even learn which server this is.
-    fn refuse(&self, error: OriginError) -> Answer {
-        HttpError::from(error).answer(Format::default())
+    fn reject(&self, error: OriginError) -> HttpResponse {
+        HttpError::from(error).to_response(ResponseFormat::default())
     }
 }

@@ -6,27 +6,27 @@ use serde_json::Value;
 use crate::http::common::error::HttpError;
 
 /// The maximum nesting depth of arrays and objects.
-const DEPTH_MAX: usize = 100;
+const MAX_DEPTH: usize = 100;
 
 /// Parses a JSON object of values, or of `{"type": value}` objects. A number is an integer unless it has a decimal
 /// point. Text after the object is ignored.
 ///
 /// # Errors
 /// When the text is invalid, with the message of Go's JSON decoder, which InfluxDB returns.
-pub fn bound_params(text: &str) -> Result<Params, HttpError> {
+pub fn parse_bound_params(text: &str) -> Result<Params, HttpError> {
     let invalid =
         |error: String| HttpError::Parameter(format!("error parsing query parameters: {error}"));
-    let mut scan = Scan {
+    let mut scanner = JsonScanner {
         rest: text,
         numbers: Vec::new(),
         depth: 0,
     };
-    scan.value().map_err(invalid)?;
-    let read = &text[..text.len() - scan.rest.len()];
-    let value: Value = match serde_json::from_str(read) {
+    scanner.value().map_err(invalid)?;
+    let json_text = &text[..text.len() - scanner.rest.len()];
+    let value: Value = match serde_json::from_str(json_text) {
         Ok(value) => value,
         // Numbers outside the range of floats are parsed from their text below.
-        Err(_) if !scan.numbers.is_empty() => Value::Object(serde_json::Map::new()),
+        Err(_) if !scanner.numbers.is_empty() => Value::Object(serde_json::Map::new()),
         Err(error) => return Err(invalid(error.to_string())),
     };
     let kind = match &value {
@@ -42,7 +42,7 @@ pub fn bound_params(text: &str) -> Result<Params, HttpError> {
             "json: cannot unmarshal {kind} into Go value of type map[string]interface {{}}"
         )));
     }
-    for number in &scan.numbers {
+    for number in &scanner.numbers {
         check_number(number)
             .map_err(|error| HttpError::Parameter(format!("error parsing json value: {error}")))?;
     }
@@ -51,7 +51,7 @@ pub fn bound_params(text: &str) -> Result<Params, HttpError> {
     };
     Ok(object
         .into_iter()
-        .map(|(name, value)| (name, parameter_of(&value)))
+        .map(|(name, value)| (name, to_param_value(&value)))
         .collect())
 }
 
@@ -78,7 +78,7 @@ fn check_number(text: &str) -> Result<(), String> {
     }
 }
 
-fn parameter_of(value: &Value) -> ParamValue {
+fn to_param_value(value: &Value) -> ParamValue {
     match value {
         Value::Bool(flag) => ParamValue::Boolean(*flag),
         Value::String(text) => ParamValue::String(text.clone()),
@@ -89,7 +89,7 @@ fn parameter_of(value: &Value) -> ParamValue {
         },
         Value::Object(object) => match object.iter().next() {
             Some((kind, value)) if object.len() == 1 => {
-                ParamValue::of_kind(kind, parameter_of(value))
+                ParamValue::from_kind(kind, to_param_value(value))
             }
             _ => ParamValue::Invalid(
                 "bound object parameter value must have exactly one entry".into(),
@@ -103,33 +103,33 @@ fn parameter_of(value: &Value) -> ParamValue {
 }
 
 /// Finds the first error in a JSON text, with Go's message, and the numbers among the values of the outermost object.
-struct Scan<'a> {
+struct JsonScanner<'a> {
     rest: &'a str,
     numbers: Vec<&'a str>,
     depth: usize,
 }
 
-impl<'a> Scan<'a> {
+impl<'a> JsonScanner<'a> {
     /// The next character that is not whitespace.
     fn peek(&mut self) -> Result<char, String> {
         self.rest = self.rest.trim_start_matches([' ', '\t', '\r', '\n']);
-        self.first()
+        self.current_char()
     }
 
-    fn first(&self) -> Result<char, String> {
+    fn current_char(&self) -> Result<char, String> {
         self.rest
             .chars()
             .next()
             .ok_or_else(|| "unexpected EOF".to_string())
     }
 
-    fn skip(&mut self, found: char) {
-        self.rest = &self.rest[found.len_utf8()..];
+    fn skip(&mut self, character: char) {
+        self.rest = &self.rest[character.len_utf8()..];
     }
 
     fn value(&mut self) -> Result<(), String> {
-        let found = self.peek()?;
-        match found {
+        let character = self.peek()?;
+        match character {
             '{' => self.nested(Self::object),
             '[' => self.nested(Self::array),
             '"' => self.string(),
@@ -137,17 +137,17 @@ impl<'a> Scan<'a> {
             't' => self.literal("true"),
             'f' => self.literal("false"),
             'n' => self.literal("null"),
-            other => Err(wrong(other, "looking for beginning of value")),
+            other => Err(invalid_character(other, "looking for beginning of value")),
         }
     }
 
-    fn nested(&mut self, read: fn(&mut Self) -> Result<(), String>) -> Result<(), String> {
-        if self.depth >= DEPTH_MAX {
+    fn nested(&mut self, scan_inner: fn(&mut Self) -> Result<(), String>) -> Result<(), String> {
+        if self.depth >= MAX_DEPTH {
             return Err("exceeded max depth".to_string());
         }
         self.depth += 1;
         self.rest = &self.rest[1..];
-        read(self)?;
+        scan_inner(self)?;
         self.depth -= 1;
         Ok(())
     }
@@ -160,16 +160,21 @@ impl<'a> Scan<'a> {
         loop {
             match self.peek()? {
                 '"' => self.string()?,
-                other => return Err(wrong(other, "looking for beginning of object key string")),
+                other => {
+                    return Err(invalid_character(
+                        other,
+                        "looking for beginning of object key string",
+                    ));
+                }
             }
             match self.peek()? {
                 ':' => self.skip(':'),
-                other => return Err(wrong(other, "after object key")),
+                other => return Err(invalid_character(other, "after object key")),
             }
             self.peek()?;
-            let begin = self.rest;
+            let start = self.rest;
             self.value()?;
-            let text = &begin[..begin.len() - self.rest.len()];
+            let text = &start[..start.len() - self.rest.len()];
             if self.depth == 1 && text.starts_with(|c: char| c == '-' || c.is_ascii_digit()) {
                 self.numbers.push(text);
             }
@@ -179,7 +184,7 @@ impl<'a> Scan<'a> {
                     self.skip('}');
                     return Ok(());
                 }
-                other => return Err(wrong(other, "after object key:value pair")),
+                other => return Err(invalid_character(other, "after object key:value pair")),
             }
         }
     }
@@ -197,7 +202,7 @@ impl<'a> Scan<'a> {
                     self.skip(']');
                     return Ok(());
                 }
-                other => return Err(wrong(other, "after array element")),
+                other => return Err(invalid_character(other, "after array element")),
             }
         }
     }
@@ -205,31 +210,33 @@ impl<'a> Scan<'a> {
     fn string(&mut self) -> Result<(), String> {
         self.skip('"');
         loop {
-            let found = self.first()?;
-            self.skip(found);
-            match found {
+            let character = self.current_char()?;
+            self.skip(character);
+            match character {
                 '"' => return Ok(()),
                 '\\' => {
-                    let escape = self.first()?;
+                    let escape = self.current_char()?;
                     self.skip(escape);
                     match escape {
                         '"' | '\\' | '/' | 'b' | 'f' | 'n' | 'r' | 't' => {}
                         'u' => {
                             for _ in 0..4 {
-                                let digit = self.first()?;
+                                let digit = self.current_char()?;
                                 self.skip(digit);
                                 if !digit.is_ascii_hexdigit() {
-                                    return Err(wrong(
+                                    return Err(invalid_character(
                                         digit,
                                         "in \\u hexadecimal character escape",
                                     ));
                                 }
                             }
                         }
-                        other => return Err(wrong(other, "in string escape code")),
+                        other => return Err(invalid_character(other, "in string escape code")),
                     }
                 }
-                control if control < ' ' => return Err(wrong(control, "in string literal")),
+                control if control < ' ' => {
+                    return Err(invalid_character(control, "in string literal"));
+                }
                 _ => {}
             }
         }
@@ -239,29 +246,29 @@ impl<'a> Scan<'a> {
         if self.rest.starts_with('-') {
             self.skip('-');
         }
-        match self.first()? {
+        match self.current_char()? {
             '0' => self.skip('0'),
             '1'..='9' => self.digits(),
-            other => return Err(wrong(other, "in numeric literal")),
+            other => return Err(invalid_character(other, "in numeric literal")),
         }
         if self.rest.starts_with('.') {
             self.skip('.');
-            self.some_digits("after decimal point in numeric literal")?;
+            self.require_digits("after decimal point in numeric literal")?;
         }
         if self.rest.starts_with(['e', 'E']) {
             self.skip('e');
             if self.rest.starts_with(['+', '-']) {
                 self.skip('+');
             }
-            self.some_digits("in exponent of numeric literal")?;
+            self.require_digits("in exponent of numeric literal")?;
         }
         Ok(())
     }
 
-    fn some_digits(&mut self, place: &str) -> Result<(), String> {
-        match self.first()? {
+    fn require_digits(&mut self, context: &str) -> Result<(), String> {
+        match self.current_char()? {
             '0'..='9' => self.digits(),
-            other => return Err(wrong(other, place)),
+            other => return Err(invalid_character(other, context)),
         }
         Ok(())
     }
@@ -272,19 +279,19 @@ impl<'a> Scan<'a> {
 
     fn literal(&mut self, word: &str) -> Result<(), String> {
         for expected in word.chars() {
-            let found = self.first()?;
-            if found != expected {
-                let place = format!("in literal {word} (expecting '{expected}')");
-                return Err(wrong(found, &place));
+            let character = self.current_char()?;
+            if character != expected {
+                let context = format!("in literal {word} (expecting '{expected}')");
+                return Err(invalid_character(character, &context));
             }
-            self.skip(found);
+            self.skip(character);
         }
         Ok(())
     }
 }
 
-fn wrong(found: char, place: &str) -> String {
-    let shown = match found {
+fn invalid_character(character: char, context: &str) -> String {
+    let quoted = match character {
         '\'' => "'\\''".to_string(),
         '"' => "'\"'".to_string(),
         '\n' => "'\\n'".to_string(),
@@ -294,7 +301,7 @@ fn wrong(found: char, place: &str) -> String {
         control if control < ' ' => format!("'\\x{:02x}'", u32::from(control)),
         other => format!("'{other}'"),
     };
-    format!("invalid character {shown} {place}")
+    format!("invalid character {quoted} {context}")
 }
 
 #[cfg(test)]
@@ -303,7 +310,7 @@ mod tests {
 
     /// Texts, and the messages of InfluxDB 1.6.7 for them.
     #[test]
-    fn faults_are_worded_as_go_words_them() {
+    fn syntax_errors_match_go_messages() {
         let cases = [
             ("{", "unexpected EOF"),
             (r#"{"a" 1}"#, "invalid character '1' after object key"),
@@ -346,7 +353,7 @@ mod tests {
             ),
         ];
         for (text, expected) in cases {
-            let error = bound_params(text).unwrap_err().to_string();
+            let error = parse_bound_params(text).unwrap_err().to_string();
             assert_eq!(
                 error,
                 format!("error parsing query parameters: {expected}"),
@@ -356,8 +363,8 @@ mod tests {
     }
 
     #[test]
-    fn numbers_must_fit() {
-        let error = |text: &str| bound_params(text).unwrap_err().to_string();
+    fn invalid_or_overflowing_numbers_are_rejected() {
+        let error = |text: &str| parse_bound_params(text).unwrap_err().to_string();
         assert_eq!(
             error(r#"{"v":99999999999999999999}"#),
             "error parsing json value: strconv.ParseInt: parsing \"99999999999999999999\": value out of range"
@@ -374,17 +381,18 @@ mod tests {
 
     #[test]
     fn values_keep_their_types() {
-        let params = bound_params(r#" {"i":-3,"f":1.5,"s":"x","b":true,"d":{"duration":"5m"}} x"#);
+        let params =
+            parse_bound_params(r#" {"i":-3,"f":1.5,"s":"x","b":true,"d":{"duration":"5m"}} x"#);
         let params = params.unwrap();
         assert_eq!(params["i"], ParamValue::Integer(-3));
         assert_eq!(params["f"], ParamValue::Float(1.5));
         assert_eq!(params["d"], ParamValue::Duration(300_000_000_000));
-        assert!(bound_params("null").unwrap().is_empty());
+        assert!(parse_bound_params("null").unwrap().is_empty());
     }
 
     #[test]
-    fn nesting_ends_somewhere() {
+    fn excessive_nesting_is_rejected() {
         let deep = format!("{{\"a\":{}", "[".repeat(100_000));
-        assert!(bound_params(&deep).is_err());
+        assert!(parse_bound_params(&deep).is_err());
     }
 }

@@ -7,11 +7,11 @@ use mirror::MirrorStatus;
 use services::monitor::Diagnostics;
 use storage::Engine;
 
-use crate::http::common::request::Parameters;
-use crate::http::common::response::{Answer, AnswerBody, json, no_content};
+use crate::http::common::request::RequestParameters;
+use crate::http::common::response::{HttpResponse, ResponseBody, json, no_content};
 
 /// `/ping`: 204, or the version if `verbose` is set.
-pub fn ping(parameters: &Parameters) -> Answer {
+pub fn ping(parameters: &RequestParameters) -> HttpResponse {
     match parameters.get("verbose") {
         Some(verbose) if verbose != "0" && verbose != "false" => {
             json(StatusCode::OK, &serde_json::json!({ "version": VERSION }))
@@ -21,66 +21,66 @@ pub fn ping(parameters: &Parameters) -> Answer {
 }
 
 /// `/health`: whether this node can store points and still has all its data.
-pub fn health(engine: &Engine, panicked: &PanickedWorkers, mirror: &MirrorStatus) -> Answer {
-    let trouble = trouble(engine, panicked).or_else(|| damage(engine));
-    let (status, pass) = match trouble {
+pub fn health(engine: &Engine, panicked: &PanickedWorkers, mirror: &MirrorStatus) -> HttpResponse {
+    let problem = write_failure_reason(engine, panicked).or_else(|| data_loss_message(engine));
+    let (status, verdict) = match problem {
         None => (StatusCode::OK, "pass"),
         Some(_) => (StatusCode::SERVICE_UNAVAILABLE, "fail"),
     };
-    let message = trouble.unwrap_or_else(|| ready_message(engine, mirror));
+    let message = problem.unwrap_or_else(|| ready_message(engine, mirror));
     let body = serde_json::json!({
-        "checks": [], "message": message, "name": "influxdb", "status": pass, "version": VERSION,
+        "checks": [], "message": message, "name": "influxdb", "status": verdict, "version": VERSION,
     });
     json(status, &body)
 }
 
 fn ready_message(engine: &Engine, mirror: &MirrorStatus) -> String {
-    let mut ready = "ready for queries and writes".to_string();
-    if let Some(trouble) = mirror.trouble() {
-        ready = format!("{ready}; files are not being mirrored to S3: {trouble}");
+    let mut message = "ready for queries and writes".to_string();
+    if let Some(problem) = mirror.last_error() {
+        message = format!("{message}; files are not being mirrored to S3: {problem}");
     }
-    if let Some(ahead_ms) = engine.wrong_by_ms() {
-        ready = format!(
-            "{ready}; the wall clock is {ahead_ms} ms ahead of the cluster time: correct it"
+    if let Some(ahead_ms) = engine.excess_clock_skew_ms() {
+        message = format!(
+            "{message}; the wall clock is {ahead_ms} ms ahead of the cluster time: correct it"
         );
     }
-    match engine.doubts_clock() {
-        false => ready,
+    match engine.is_clock_suspect() {
+        false => message,
         true => format!(
-            "{ready}; the wall clock is far ahead of the expected time: expired points are not removed from disk \
+            "{message}; the wall clock is far ahead of the expected time: expired points are not removed from disk \
              until the clock is corrected or has been stable for a day"
         ),
     }
 }
 
 /// The data that this node has lost. It can still serve and store everything else.
-fn damage(engine: &Engine) -> Option<String> {
-    if let Some(copy) = engine.damaged_log() {
+fn data_loss_message(engine: &Engine) -> Option<String> {
+    if let Some(copy_path) = engine.corrupt_wal_copy() {
         return Some(format!(
             "the WAL was corrupt; this node's startup log lists what was lost. A copy of the corrupt WAL is in {}: \
              remove it once you have dealt with the loss",
-            copy.display()
+            copy_path.display()
         ));
     }
-    let (files, first) = engine.damaged_files()?;
+    let (file_count, first_error) = engine.corrupt_files()?;
     Some(format!(
-        "{files} data file(s) cannot be read, and queries over them fail: {first}"
+        "{file_count} data file(s) cannot be read, and queries over them fail: {first_error}"
     ))
 }
 
 /// The reason why this node cannot store points, if there is one.
-fn trouble(engine: &Engine, panicked: &PanickedWorkers) -> Option<String> {
-    if let Some(full) = engine.disk_full() {
-        return Some(format!("read-only: {full}"));
+fn write_failure_reason(engine: &Engine, panicked: &PanickedWorkers) -> Option<String> {
+    if let Some(reason) = engine.disk_full() {
+        return Some(format!("read-only: {reason}"));
     }
-    if let [dead, ..] = engine.panicked_workers().as_slice() {
+    if let [name, ..] = engine.panicked_workers().as_slice() {
         return Some(format!(
-            "storage engine thread {dead} has stopped: restart this node and see its log for the cause"
+            "storage engine thread {name} has stopped: restart this node and see its log for the cause"
         ));
     }
-    if let Some(dead) = panicked.first() {
+    if let Some(name) = panicked.first() {
         return Some(format!(
-            "background worker {dead} has stopped: restart this node and see its log for the cause"
+            "background worker {name} has stopped: restart this node and see its log for the cause"
         ));
     }
     let error = engine.flush_error()?;
@@ -93,8 +93,8 @@ pub fn ready(
     panicked: &PanickedWorkers,
     mirror: &MirrorStatus,
     diagnostics: &Diagnostics,
-) -> Answer {
-    if trouble(engine, panicked).is_some() {
+) -> HttpResponse {
+    if write_failure_reason(engine, panicked).is_some() {
         return health(engine, panicked, mirror);
     }
     let body = serde_json::json!({
@@ -106,6 +106,6 @@ pub fn ready(
 }
 
 /// The response to OPTIONS.
-pub fn options() -> Answer {
-    Response::new(AnswerBody::empty())
+pub fn options() -> HttpResponse {
+    Response::new(ResponseBody::empty())
 }

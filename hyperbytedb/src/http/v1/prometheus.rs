@@ -5,16 +5,16 @@ use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
 use query::error::QueryError;
 use services::prometheus::{
-    ReadRequest, SymbolRequest, WriteRequest, answer, batch_of, decode, encode,
+    ReadRequest, SymbolRequest, WriteRequest, decode, encode, execute_read, to_batch,
 };
 use services::statements::QueryService;
-use services::write::{Destination, WriteService};
-use storage::{Engine, OldNames};
+use services::write::{WriteDestination, WriteService};
+use storage::{Engine, OldNamePolicy};
 
 use crate::http::common::error::HttpError;
-use crate::http::common::request::{Parameters, Received};
-use crate::http::common::response::{Answer, no_content, respond};
-use crate::http::common::target::Target;
+use crate::http::common::request::{HttpRequest, RequestParameters};
+use crate::http::common::response::{HttpResponse, no_content, respond};
+use crate::http::common::target::RequestTarget;
 
 /// Stores the samples of a remote write. NaN and infinite values are skipped, because an error would make Prometheus
 /// repeat the request for ever.
@@ -23,57 +23,57 @@ use crate::http::common::target::Target;
 /// When the database does not exist or the body is invalid.
 pub async fn write(
     service: &WriteService,
-    request: &mut Received,
+    request: &mut HttpRequest,
     engine: &Engine,
-) -> Result<Answer, HttpError> {
-    let version = version_of(&request.headers)?;
+) -> Result<HttpResponse, HttpError> {
+    let version = detect_version(&request.headers)?;
     let target = check_write(&request.parameters, &request.identity, engine)?;
-    let (body, limit) = (request.body(), request.plain_bytes_max());
-    let received = match version {
-        Version::One => SymbolRequest {
+    let (body, limit) = (request.take_body(), request.max_decompressed_bytes());
+    let decoded = match version {
+        RemoteWriteVersion::V1 => SymbolRequest {
             samples: decode::<WriteRequest>(&body, limit)?,
             histograms: Vec::new(),
         },
-        Version::Two => decode(&body, limit)?,
+        RemoteWriteVersion::V2 => decode(&body, limit)?,
     };
-    let series = received.samples.timeseries.iter();
-    let samples: usize = series.map(|series| series.samples.len()).sum();
-    let (batch, dropped) = batch_of(received.samples);
+    let series = decoded.samples.timeseries.iter();
+    let sample_count: usize = series.map(|series| series.samples.len()).sum();
+    let (batch, dropped) = to_batch(decoded.samples);
     if dropped > 0 {
         tracing::debug!(
             dropped,
             "skipped samples with an invalid value or timestamp"
         );
     }
-    let destination = Destination::new(target.database, target.policy, OldNames::Forward);
+    let destination = WriteDestination::new(target.database, target.policy, OldNamePolicy::Forward);
     service
         .store(request.identity.clone(), destination, batch)
         .await?;
     Ok(match version {
-        Version::One => no_content(),
-        Version::Two => counted(samples - dropped, &received.histograms),
+        RemoteWriteVersion::V1 => no_content(),
+        RemoteWriteVersion::V2 => v2_response(sample_count - dropped, &decoded.histograms),
     })
 }
 
 /// The version of a remote write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Version {
-    One,
-    Two,
+enum RemoteWriteVersion {
+    V1,
+    V2,
 }
 
 /// Determines the version of a body, which must be known before decoding: each message decodes as the other version,
 /// but without samples.
-fn version_of(headers: &HeaderMap) -> Result<Version, HttpError> {
-    let given = headers
+fn detect_version(headers: &HeaderMap) -> Result<RemoteWriteVersion, HttpError> {
+    let content_type = headers
         .get(CONTENT_TYPE)
         .and_then(|value| value.to_str().ok());
-    let parameters = given.unwrap_or_default().split(';').skip(1);
-    let mut messages = parameters.filter_map(|one| one.trim().strip_prefix("proto="));
+    let parameters = content_type.unwrap_or_default().split(';').skip(1);
+    let mut messages = parameters.filter_map(|parameter| parameter.trim().strip_prefix("proto="));
     match messages.next().map(|message| message.trim_matches('"')) {
-        None | Some("prometheus.WriteRequest") => Ok(Version::One),
-        Some("io.prometheus.write.v2.Request") => Ok(Version::Two),
-        Some(_) => Err(HttpError::MediaType(
+        None | Some("prometheus.WriteRequest") => Ok(RemoteWriteVersion::V1),
+        Some("io.prometheus.write.v2.Request") => Ok(RemoteWriteVersion::V2),
+        Some(_) => Err(HttpError::UnsupportedMediaType(
             "only remote write 1.0 and 2.0 are supported: send prometheus.WriteRequest or io.prometheus.write.v2.Request",
         )),
     }
@@ -81,8 +81,8 @@ fn version_of(headers: &HeaderMap) -> Result<Version, HttpError> {
 
 /// The response to version 2, which contains the numbers of stored samples. Senders drop the rest and
 /// continue.
-fn counted(samples: usize, histograms: &[String]) -> Answer {
-    let mut answer = match histograms {
+fn v2_response(samples: usize, histograms: &[String]) -> HttpResponse {
+    let mut response = match histograms {
         [] => no_content(),
         [first, ..] => {
             let text = format!(
@@ -98,9 +98,11 @@ fn counted(samples: usize, histograms: &[String]) -> Answer {
         ("x-prometheus-remote-write-histograms-written", 0),
         ("x-prometheus-remote-write-exemplars-written", 0),
     ] {
-        answer.headers_mut().insert(name, HeaderValue::from(count));
+        response
+            .headers_mut()
+            .insert(name, HeaderValue::from(count));
     }
-    answer
+    response
 }
 
 /// The target of a remote write.
@@ -108,19 +110,22 @@ fn counted(samples: usize, histograms: &[String]) -> Answer {
 /// # Errors
 /// When a check fails that does not need the body.
 pub fn check_write(
-    parameters: &Parameters,
+    parameters: &RequestParameters,
     identity: &Identity,
     engine: &Engine,
-) -> Result<Target, HttpError> {
-    Target::of_database(parameters)?.for_write(identity, engine)
+) -> Result<RequestTarget, HttpError> {
+    RequestTarget::from_db_params(parameters)?.authorize_write(identity, engine)
 }
 
 /// The source of a remote read.
 ///
 /// # Errors
 /// Like [`check_write`].
-pub fn check_read(parameters: &Parameters, identity: &Identity) -> Result<Target, HttpError> {
-    let target = Target::of_database(parameters)?;
+pub fn check_read(
+    parameters: &RequestParameters,
+    identity: &Identity,
+) -> Result<RequestTarget, HttpError> {
+    let target = RequestTarget::from_db_params(parameters)?;
     may_read(identity, &target.database)?;
     Ok(target)
 }
@@ -131,27 +136,27 @@ pub fn check_read(parameters: &Parameters, identity: &Identity) -> Result<Target
 /// When the database does not exist, the body is invalid, or a query fails.
 pub async fn read_samples(
     service: &QueryService,
-    request: &mut Received,
-) -> Result<Answer, HttpError> {
+    request: &mut HttpRequest,
+) -> Result<HttpResponse, HttpError> {
     let target = check_read(&request.parameters, &request.identity)?;
-    let (body, identity) = (request.body(), request.identity.clone());
-    let request: ReadRequest = decode(&body, request.plain_bytes_max())?;
-    let packed = service
-        .blocking(move |service| {
-            let answered = answer(
+    let (body, identity) = (request.take_body(), request.identity.clone());
+    let request: ReadRequest = decode(&body, request.max_decompressed_bytes())?;
+    let encoded = service
+        .run_blocking(move |service| {
+            let result = execute_read(
                 &request,
                 &identity,
                 &target.database,
                 target.policy.as_deref(),
                 service,
             );
-            Ok::<_, QueryError>(answered.and_then(|response| encode(&response)))
+            Ok::<_, QueryError>(result.and_then(|response| encode(&response)))
         })
         .await??;
-    let mut answer = respond(StatusCode::OK, "application/x-protobuf", packed);
-    let headers = answer.headers_mut();
+    let mut response = respond(StatusCode::OK, "application/x-protobuf", encoded);
+    let headers = response.headers_mut();
     headers.insert(CONTENT_ENCODING, HeaderValue::from_static("snappy"));
-    Ok(answer)
+    Ok(response)
 }
 
 #[cfg(test)]
@@ -159,42 +164,46 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_known_before_they_are_misread() {
-        let version = |kind: &'static str| {
-            let kind = [(CONTENT_TYPE, HeaderValue::from_static(kind))];
-            version_of(&HeaderMap::from_iter(kind)).ok()
+    fn version_is_detected_from_content_type() {
+        let version = |content_type: &'static str| {
+            let content_type = [(CONTENT_TYPE, HeaderValue::from_static(content_type))];
+            detect_version(&HeaderMap::from_iter(content_type)).ok()
         };
-        assert_eq!(version_of(&HeaderMap::new()).ok(), Some(Version::One));
-        for (kind, known) in [
-            ("application/x-protobuf", Some(Version::One)),
+        assert_eq!(
+            detect_version(&HeaderMap::new()).ok(),
+            Some(RemoteWriteVersion::V1)
+        );
+        for (content_type, expected) in [
+            ("application/x-protobuf", Some(RemoteWriteVersion::V1)),
             (
                 "application/x-protobuf; proto=prometheus.WriteRequest",
-                Some(Version::One),
+                Some(RemoteWriteVersion::V1),
             ),
             (
                 "application/x-protobuf;proto=io.prometheus.write.v2.Request",
-                Some(Version::Two),
+                Some(RemoteWriteVersion::V2),
             ),
             (
                 "application/x-protobuf;proto=io.prometheus.write.v3.Request",
                 None,
             ),
         ] {
-            assert_eq!(version(kind), known, "{kind}");
+            assert_eq!(version(content_type), expected, "{content_type}");
         }
     }
 
     #[test]
-    fn what_is_stored_is_counted_and_what_is_not_is_named() {
-        let written =
-            |answer: &Answer| answer.headers()["x-prometheus-remote-write-samples-written"].clone();
-        let all = counted(7, &[]);
+    fn v2_response_counts_samples_and_rejects_histograms() {
+        let written = |response: &HttpResponse| {
+            response.headers()["x-prometheus-remote-write-samples-written"].clone()
+        };
+        let complete = v2_response(7, &[]);
         assert_eq!(
-            (all.status(), written(&all)),
+            (complete.status(), written(&complete)),
             (StatusCode::NO_CONTENT, "7".parse().unwrap())
         );
-        let some = counted(7, &["latency".into()]);
-        assert_eq!(some.status(), StatusCode::BAD_REQUEST);
-        assert_eq!(written(&some), "7");
+        let partial = v2_response(7, &["latency".into()]);
+        assert_eq!(partial.status(), StatusCode::BAD_REQUEST);
+        assert_eq!(written(&partial), "7");
     }
 }

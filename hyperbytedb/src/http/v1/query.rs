@@ -6,26 +6,26 @@ use std::time::Instant;
 use http_server::layers::{Authorize, OriginError, UnknownPage};
 use hyper::{Method, StatusCode};
 use influxql::{Params, parse_query_with_params};
-use query::encode::{Epoch, Options};
+use query::encode::{EncodeOptions, Epoch};
 use query::error::QueryError;
-use services::statement_summary::Statements;
-use services::statements::Chunk;
+use services::statement_summary::StatementRecorder;
+use services::statements::ResponseChunk;
 use services::statements::{QueryRequest, QueryService};
 use tower::{Service, ServiceExt};
 
-use super::params::bound_params;
+use super::params::parse_bound_params;
 use super::query_cost;
 use super::read_only;
 use crate::http::common::error::HttpError;
-use crate::http::common::format::Format;
-use crate::http::common::request::{Parameters, Received};
-use crate::http::common::response::{Answer, AnswerBody, no_content, respond};
+use crate::http::common::format::ResponseFormat;
+use crate::http::common::request::{HttpRequest, RequestParameters};
+use crate::http::common::response::{HttpResponse, ResponseBody, no_content, respond};
 
 /// The default number of rows in a document with `chunked=true`.
-const CHUNK_ROWS: usize = 10_000;
+const DEFAULT_CHUNK_ROWS: usize = 10_000;
 
 /// `time_format=rfc3339` selects text in every format; otherwise `epoch` decides.
-fn unit_of_times(parameters: &Parameters) -> Result<Epoch, HttpError> {
+fn parse_time_format(parameters: &RequestParameters) -> Result<Epoch, HttpError> {
     match parameters.get("time_format").unwrap_or_default().trim() {
         "rfc3339" => Ok(Epoch::Text),
         "" | "epoch" => Ok(Epoch::parse(parameters.get("epoch").unwrap_or_default())),
@@ -42,14 +42,14 @@ fn unit_of_times(parameters: &Parameters) -> Result<Epoch, HttpError> {
 /// not make. Errors of single statements are part of the response.
 pub async fn handle(
     mut service: Authorize<QueryService>,
-    request: &mut Received,
+    request: &mut HttpRequest,
     unknown_page: Option<UnknownPage>,
-    statements: &Statements,
-) -> Result<Answer, HttpError> {
-    let pretty = request.asks("pretty");
+    statements: &StatementRecorder,
+) -> Result<HttpResponse, HttpError> {
+    let pretty = request.is_param_true("pretty");
     let is_post = request.method == Method::POST;
     if is_post {
-        let body = request.plain_body().await?;
+        let body = request.decompressed_body().await?;
         request.parameters.add_form(&request.headers, &body)?;
     }
     let parameters = &request.parameters;
@@ -58,35 +58,37 @@ pub async fn handle(
         return Err(HttpError::MissingQuery);
     }
     let params = match parameters.get("params") {
-        Some(text) => bound_params(text)?,
+        Some(text) => parse_bound_params(text)?,
         None => Params::new(),
     };
     let query = parse_query_with_params(text, &params)
-        .inspect_err(|error| statements.not_parsed(error))
+        .inspect_err(|error| statements.record_parse_error(error))
         .map_err(|error| HttpError::Parse(error.to_string()))?;
     if parameters.flag("read_only")?
-        && let Some(refusal) = read_only::refusal(&query)
+        && let Some(rejection) = read_only::rejection(&query)
     {
-        return Err(refusal);
+        return Err(rejection);
     }
-    if unknown_page.is_some() && read_only::refusal(&query).is_some() {
+    if unknown_page.is_some() && read_only::rejection(&query).is_some() {
         return Err(OriginError::UnknownPage.into());
     }
     let chunked = parameters.get("chunked") == Some("true");
     let chunk_rows = chunked.then(|| {
-        let asked = parameters
+        let requested = parameters
             .get("chunk_size")
             .and_then(|text| text.parse::<usize>().ok());
-        asked.filter(|rows| *rows > 0).unwrap_or(CHUNK_ROWS)
+        requested
+            .filter(|rows| *rows > 0)
+            .unwrap_or(DEFAULT_CHUNK_ROWS)
     });
-    let options = Options {
-        epoch: unit_of_times(parameters)?,
+    let options = EncodeOptions {
+        epoch: parse_time_format(parameters)?,
         pretty,
         chunk_rows,
     };
-    let format = Format::of(&request.headers, pretty);
-    let began = Instant::now();
-    let cost = query_cost::is_wanted(&request.headers).then(Arc::default);
+    let format = ResponseFormat::from_headers(&request.headers, pretty);
+    let started = Instant::now();
+    let cost = query_cost::is_requested(&request.headers).then(Arc::default);
     let content_type = format.encoder(options).content_type();
     let request = QueryRequest {
         identity: request.identity.clone(),
@@ -106,19 +108,21 @@ pub async fn handle(
         return Ok(no_content());
     }
     let body = match chunks.recv().await {
-        Some(Chunk::Last(bytes)) => AnswerBody::from(bytes),
-        Some(Chunk::Part(bytes)) => AnswerBody::Chunks {
-            ready: Some(bytes),
+        Some(ResponseChunk::Last(bytes)) => ResponseBody::from(bytes),
+        Some(ResponseChunk::Part(bytes)) => ResponseBody::Chunks {
+            first_chunk: Some(bytes),
             chunks,
         },
-        Some(Chunk::Unavailable(reason)) => return Err(QueryError::Unavailable(reason).into()),
-        None => return Err(HttpError::Broken),
+        Some(ResponseChunk::Unavailable(reason)) => {
+            return Err(QueryError::Unavailable(reason).into());
+        }
+        None => return Err(HttpError::Internal),
     };
-    let is_whole = matches!(body, AnswerBody::Whole(_));
-    let mut answer = respond(StatusCode::OK, content_type, body);
+    let is_complete = matches!(body, ResponseBody::Full(_));
+    let mut response = respond(StatusCode::OK, content_type, body);
     if let Some(cost) = cost {
-        let took = is_whole.then(|| began.elapsed());
-        query_cost::tell(answer.headers_mut(), &cost.figures(), took);
+        let elapsed = is_complete.then(|| started.elapsed());
+        query_cost::add_headers(response.headers_mut(), &cost.snapshot(), elapsed);
     }
-    Ok(answer)
+    Ok(response)
 }

@@ -1,27 +1,30 @@
 //! Read-only queries: `read_only=true` rejects a whole request if one of its statements would change something.
 
 use influxql::ast::{Query, Statement};
-use query::kind::{Effect, kind_of};
+use query::kind::{StatementEffect, statement_kind};
 
 use crate::http::common::error::HttpError;
 
 /// The error for a query's first statement that would change something, if it has one. It names only the kind of the
 /// statement, whose text may contain a password.
-pub fn refusal(query: &Query) -> Option<HttpError> {
+pub fn rejection(query: &Query) -> Option<HttpError> {
     let mut statements = query.statements.iter().enumerate();
     let (index, statement) = statements.find(|(_, statement)| is_change(statement))?;
     Some(HttpError::ReadOnly {
         number: index + 1,
-        kind: kind_of(statement).name.replace('_', " ").to_uppercase(),
+        kind: statement_kind(statement)
+            .name
+            .replace('_', " ")
+            .to_uppercase(),
     })
 }
 
 fn is_change(statement: &Statement) -> bool {
-    match kind_of(statement).effect {
-        Effect::Reads => false,
-        Effect::Explains => {
+    match statement_kind(statement).effect {
+        StatementEffect::Reads => false,
+        StatementEffect::Explains => {
             matches!(statement, Statement::Explain { select, .. } if select.target.is_some())
         }
-        Effect::Deletes | Effect::Changes => true,
+        StatementEffect::Deletes | StatementEffect::Changes => true,
     }
 }

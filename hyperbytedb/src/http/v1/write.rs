@@ -6,21 +6,21 @@ use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
 use migration_protocol::COPY_USER;
 use points::line_protocol::Precision;
-use replication::Level;
-use services::subscriber::PASSED;
+use replication::ConsistencyLevel;
+use services::subscriber::PASSED_HEADER;
 use services::write::{
     BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
 };
-use storage::{Engine, MigratedWrite, OldNames, Origin, Version};
+use storage::{Engine, MigratedWrite, OldNamePolicy, Version, WriteOrigin};
 use tower::{Service, ServiceExt};
 
 use crate::http::common::error::HttpError;
-use crate::http::common::request::{Parameters, Received};
-use crate::http::common::response::{Answer, no_content};
-use crate::http::common::target::Target;
+use crate::http::common::request::{HttpRequest, RequestParameters};
+use crate::http::common::response::{HttpResponse, no_content};
+use crate::http::common::target::RequestTarget;
 
 /// The header that marks an import of historical data from another database.
-const IMPORTED: &str = "x-hyperbytedb-import";
+const IMPORT_HEADER: &str = "x-hyperbytedb-import";
 
 /// Stores the points of an InfluxDB 1.x request.
 ///
@@ -29,11 +29,11 @@ const IMPORTED: &str = "x-hyperbytedb-import";
 /// first, and so reveals to everybody whether it exists.
 pub async fn handle(
     service: Authorize<WriteService>,
-    request: &mut Received,
+    request: &mut HttpRequest,
     engine: &Engine,
-) -> Result<Answer, HttpError> {
-    let checked = check(&request.parameters, &request.identity, engine)?;
-    store(service, request, checked).await
+) -> Result<HttpResponse, HttpError> {
+    let validated = check(&request.parameters, &request.identity, engine)?;
+    store(service, request, validated).await
 }
 
 /// The target of an InfluxDB 1.x request, and the unit of its times.
@@ -41,21 +41,21 @@ pub async fn handle(
 /// # Errors
 /// When a check fails that does not need the body.
 pub fn check(
-    parameters: &Parameters,
+    parameters: &RequestParameters,
     identity: &Identity,
     engine: &Engine,
-) -> Result<(Target, Precision, Level), HttpError> {
-    let target = Target::of_database(parameters)?;
+) -> Result<(RequestTarget, Precision, ConsistencyLevel), HttpError> {
+    let target = RequestTarget::from_db_params(parameters)?;
     // The engine decides where copies may go.
     let target = if is_copy(identity) {
         target
     } else {
-        authorized(target, parameters, identity, engine)?
+        authorize_target(target, parameters, identity, engine)?
     };
     let precision = Precision::parse(parameters.get("precision").unwrap_or_default())
         .map_err(WriteError::Precision)?;
-    let level = Consistency::check(parameters.get("consistency").unwrap_or_default())?;
-    Ok((target, precision, level))
+    let consistency = Consistency::parse(parameters.get("consistency").unwrap_or_default())?;
+    Ok((target, precision, consistency))
 }
 
 /// Stores the points of an InfluxDB 2.x request; `org` is ignored.
@@ -64,11 +64,11 @@ pub fn check(
 /// When a check fails, in the order of InfluxDB 1.8: precision, bucket, database, the rest.
 pub async fn handle_v2(
     service: Authorize<WriteService>,
-    request: &mut Received,
+    request: &mut HttpRequest,
     engine: &Engine,
-) -> Result<Answer, HttpError> {
-    let checked = check_v2(&request.parameters, &request.identity, engine)?;
-    store(service, request, checked).await
+) -> Result<HttpResponse, HttpError> {
+    let validated = check_v2(&request.parameters, &request.identity, engine)?;
+    store(service, request, validated).await
 }
 
 /// Like [`check`], for an InfluxDB 2.x request.
@@ -76,15 +76,20 @@ pub async fn handle_v2(
 /// # Errors
 /// Like [`check`].
 pub fn check_v2(
-    parameters: &Parameters,
+    parameters: &RequestParameters,
     identity: &Identity,
     engine: &Engine,
-) -> Result<(Target, Precision, Level), HttpError> {
+) -> Result<(RequestTarget, Precision, ConsistencyLevel), HttpError> {
     let precision = Precision::parse_v2(parameters.get("precision").unwrap_or_default())
         .map_err(WriteError::Precision)?;
-    let target = authorized(Target::of_bucket(parameters)?, parameters, identity, engine)?;
-    let level = Consistency::check(parameters.get("consistency").unwrap_or_default())?;
-    Ok((target, precision, level))
+    let target = authorize_target(
+        RequestTarget::from_bucket_param(parameters)?,
+        parameters,
+        identity,
+        engine,
+    )?;
+    let consistency = Consistency::parse(parameters.get("consistency").unwrap_or_default())?;
+    Ok((target, precision, consistency))
 }
 
 /// Returns true if the server that is being migrated forwards the write.
@@ -93,7 +98,10 @@ fn is_copy(identity: &Identity) -> bool {
 }
 
 /// The role of a write in a migration, if it has one.
-fn migrated(request: &Received, origin: Origin) -> Result<Option<MigratedWrite>, HttpError> {
+fn migration_role(
+    request: &HttpRequest,
+    origin: WriteOrigin,
+) -> Result<Option<MigratedWrite>, HttpError> {
     if is_copy(&request.identity) {
         return Ok(Some(MigratedWrite::Copy));
     }
@@ -101,32 +109,34 @@ fn migrated(request: &Received, origin: Origin) -> Result<Option<MigratedWrite>,
         return Ok(None);
     };
     match run.parse() {
-        Ok(version) if origin == Origin::Imported => Ok(Some(MigratedWrite::Run(Version(version)))),
+        Ok(version) if origin == WriteOrigin::Imported => {
+            Ok(Some(MigratedWrite::Run(Version(version))))
+        }
         _ => Err(HttpError::Parameter(format!(
-            "migration_run must be a run number and requires the header {IMPORTED}"
+            "migration_run must be a run number and requires the header {IMPORT_HEADER}"
         ))),
     }
 }
 
 /// Authorizes a write, and replaces an old name of its database unless `forward=false`.
-fn authorized(
-    given: Target,
-    parameters: &Parameters,
+fn authorize_target(
+    requested: RequestTarget,
+    parameters: &RequestParameters,
     identity: &Identity,
     engine: &Engine,
-) -> Result<Target, HttpError> {
-    if old_names(parameters)? == OldNames::Forward {
-        return given.for_write(identity, engine);
+) -> Result<RequestTarget, HttpError> {
+    if parse_forward_param(parameters)? == OldNamePolicy::Forward {
+        return requested.authorize_write(identity, engine);
     }
-    let target = given.clone().for_write(identity, engine)?;
-    check_current_name(&given.database, &target.database)?;
+    let target = requested.clone().authorize_write(identity, engine)?;
+    check_current_name(&requested.database, &target.database)?;
     Ok(target)
 }
 
-fn old_names(parameters: &Parameters) -> Result<OldNames, HttpError> {
+fn parse_forward_param(parameters: &RequestParameters) -> Result<OldNamePolicy, HttpError> {
     match parameters.get("forward") {
-        None | Some("true") => Ok(OldNames::Forward),
-        Some("false") => Ok(OldNames::Reject),
+        None | Some("true") => Ok(OldNamePolicy::Forward),
+        Some("false") => Ok(OldNamePolicy::Reject),
         Some(other) => Err(HttpError::Parameter(format!(
             "invalid value {other:?} for forward: use true or false"
         ))),
@@ -135,31 +145,31 @@ fn old_names(parameters: &Parameters) -> Result<OldNames, HttpError> {
 
 async fn store(
     mut service: Authorize<WriteService>,
-    request: &mut Received,
-    (target, precision, level): (Target, Precision, Level),
-) -> Result<Answer, HttpError> {
-    let format = format_of(&request.headers)?;
-    let body = request.plain_body().await?;
-    let passed = request.headers.get(PASSED);
-    let passed = passed.and_then(|value| value.to_str().ok());
-    let passed = passed.unwrap_or_default();
-    let origin = match request.headers.contains_key(IMPORTED) {
-        _ if request.replicated => Origin::Forwarded,
-        true if request.identity.is_admin() => Origin::Imported,
+    request: &mut HttpRequest,
+    (target, precision, consistency): (RequestTarget, Precision, ConsistencyLevel),
+) -> Result<HttpResponse, HttpError> {
+    let format = body_format(&request.headers)?;
+    let body = request.decompressed_body().await?;
+    let via = request.headers.get(PASSED_HEADER);
+    let via = via.and_then(|value| value.to_str().ok());
+    let via = via.unwrap_or_default();
+    let origin = match request.headers.contains_key(IMPORT_HEADER) {
+        _ if request.replicated => WriteOrigin::Forwarded,
+        true if request.identity.is_admin() => WriteOrigin::Imported,
         true => {
             return Err(HttpError::from(AuthError::AdminRequired {
                 name: request.identity.name().unwrap_or_default().to_string(),
-                path: IMPORTED.to_string(),
+                path: IMPORT_HEADER.to_string(),
             }));
         }
-        false => Origin::Local,
+        false => WriteOrigin::Local,
     };
     let database = match (origin, request.parameters.get("db")) {
         // A migration is not forwarded to a renamed database.
-        (Origin::Imported, Some(given)) => given.to_string(),
+        (WriteOrigin::Imported, Some(name)) => name.to_string(),
         _ => target.database,
     };
-    let migrated = migrated(request, origin)?;
+    let migrated = migration_role(request, origin)?;
     let identity = match migrated {
         Some(MigratedWrite::Copy) => Identity::Server,
         _ => request.identity.clone(),
@@ -170,12 +180,12 @@ async fn store(
             identity,
             migrated,
             origin,
-            passed: passed.to_string(),
+            delivered_by: via.to_string(),
             database,
             policy: target.policy,
-            old_names: old_names(&request.parameters)?,
+            old_names: parse_forward_param(&request.parameters)?,
             precision,
-            level,
+            level: consistency,
             format,
             body,
         })
@@ -185,16 +195,16 @@ async fn store(
 
 /// The format of a body: line protocol, whatever media type the client sends, unless it is one of the MessagePack
 /// types.
-fn format_of(headers: &HeaderMap) -> Result<BodyFormat, HttpError> {
-    let given = headers
+fn body_format(headers: &HeaderMap) -> Result<BodyFormat, HttpError> {
+    let content_type = headers
         .get(CONTENT_TYPE)
         .and_then(|value| value.to_str().ok());
-    let kind = given
+    let media_type = content_type
         .unwrap_or_default()
         .split(';')
         .next()
         .unwrap_or_default();
-    let format = match kind.trim().to_ascii_lowercase().as_str() {
+    let format = match media_type.trim().to_ascii_lowercase().as_str() {
         "application/x-msgpack" | "application/vnd.hyperbytedb.columnar-msgpack.v1" => {
             BodyFormat::Columns
         }
@@ -203,7 +213,7 @@ fn format_of(headers: &HeaderMap) -> Result<BodyFormat, HttpError> {
     };
     match cfg!(feature = "columnar-ingest") {
         true => Ok(format),
-        false => Err(HttpError::MediaType(
+        false => Err(HttpError::UnsupportedMediaType(
             "this server was built without MessagePack (the feature columnar-ingest); send line protocol",
         )),
     }

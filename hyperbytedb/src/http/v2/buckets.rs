@@ -14,19 +14,19 @@ use services::statements::QueryService;
 use storage::{Database, Engine, Policy};
 
 use crate::http::common::error::HttpError;
-use crate::http::common::request::{Parameters, Received};
-use crate::http::common::response::{Answer, AnswerBody, json};
-use crate::http::common::target::Target;
+use crate::http::common::request::{HttpRequest, RequestParameters};
+use crate::http::common::response::{HttpResponse, ResponseBody, json};
+use crate::http::common::target::RequestTarget;
 use crate::http::route_table;
 
 const NS_PER_SECOND: i64 = 1_000_000_000;
 /// The default number of buckets in a response.
-const LIMIT: usize = 100;
+const DEFAULT_LIMIT: usize = 100;
 
 /// The body of a request that creates or changes a bucket.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Wanted {
+struct BucketRequest {
     name: String,
     rp: String,
     retention_rules: Vec<RetentionRule>,
@@ -39,10 +39,10 @@ struct RetentionRule {
     shard_group_duration_seconds: i64,
 }
 
-impl Wanted {
+impl BucketRequest {
     fn parse(body: &[u8]) -> Result<Self, HttpError> {
         serde_json::from_slice(body)
-            .map_err(|error| refused(format!("cannot parse request body: {error}")))
+            .map_err(|error| bucket_error(format!("cannot parse request body: {error}")))
     }
 
     /// The options in the first rule, since clients send only one. Without a rule, no option is set.
@@ -52,13 +52,13 @@ impl Wanted {
         };
         let nanoseconds = |name: &str, seconds: i64| {
             let duration = seconds.checked_mul(NS_PER_SECOND).filter(|ns| *ns >= 0);
-            duration.ok_or_else(|| refused(format!("{name} is out of range: {seconds}")))
+            duration.ok_or_else(|| bucket_error(format!("{name} is out of range: {seconds}")))
         };
-        let shards = rule.shard_group_duration_seconds;
+        let shard_seconds = rule.shard_group_duration_seconds;
         Ok(PolicyOptions {
             duration: Some(nanoseconds("everySeconds", rule.every_seconds)?),
             // 0 lets the server choose.
-            shard_duration: match nanoseconds("shardGroupDurationSeconds", shards)? {
+            shard_duration: match nanoseconds("shardGroupDurationSeconds", shard_seconds)? {
                 0 => None,
                 duration => Some(duration),
             },
@@ -71,25 +71,25 @@ impl Wanted {
 ///
 /// # Errors
 /// Like [`list`], and when a bucket cannot be created.
-pub async fn handle_all(
+pub async fn handle_collection(
     service: &QueryService,
-    request: &mut Received,
+    request: &mut HttpRequest,
     engine: &Engine,
-) -> Result<Answer, HttpError> {
+) -> Result<HttpResponse, HttpError> {
     if request.method != Method::POST {
         return list(&request.parameters, &request.identity, engine);
     }
-    let wanted = Wanted::parse(&request.plain_body().await?)?;
-    let (database, policy) = pair_of(&wanted.name)?;
-    if !wanted.rp.is_empty() && wanted.rp != policy {
-        return Err(refused(format!(
+    let spec = BucketRequest::parse(&request.decompressed_body().await?)?;
+    let (database, policy) = parse_bucket_id(&spec.name)?;
+    if !spec.rp.is_empty() && spec.rp != policy {
+        return Err(bucket_error(format!(
             "two retention policies specified: {policy:?} differs from {:?}",
-            wanted.rp
+            spec.rp
         )));
     }
-    let options = wanted.options()?;
+    let options = spec.options()?;
     // A rejection quotes the statement, which must not reveal a database that the user may not see.
-    let exists = request.identity.sees(&database)
+    let exists = request.identity.can_see(&database)
         && engine.with_schema(|schema| schema.database(&database).is_ok());
     let statement = if exists {
         Statement::CreateRetentionPolicy(CreateRetentionPolicy {
@@ -111,7 +111,7 @@ pub async fn handle_all(
             }),
         })
     };
-    check_rights(&request.identity, &statement)?;
+    check_privileges(&request.identity, &statement)?;
     execute(service, statement).await?;
     let created = find(engine, &database, &policy)?;
     Ok(json(StatusCode::CREATED, &created))
@@ -121,13 +121,13 @@ pub async fn handle_all(
 ///
 /// # Errors
 /// When the bucket does not exist, or the change is not allowed.
-pub async fn handle_one(
+pub async fn handle_item(
     service: &QueryService,
-    request: &mut Received,
+    request: &mut HttpRequest,
     engine: &Engine,
-) -> Result<Answer, HttpError> {
-    let id = route_table::name_of(request.uri.path());
-    let (database, policy) = pair_of(&percent_decode_str(id).decode_utf8_lossy())?;
+) -> Result<HttpResponse, HttpError> {
+    let id = route_table::id_segment(request.uri.path());
+    let (database, policy) = parse_bucket_id(&percent_decode_str(id).decode_utf8_lossy())?;
     if request.method == Method::GET {
         may_read(&request.identity, &database)?;
         return Ok(json(StatusCode::OK, &find(engine, &database, &policy)?));
@@ -138,24 +138,24 @@ pub async fn handle_one(
             database: database.clone(),
         }
     } else {
-        let wanted = Wanted::parse(&request.plain_body().await?)?;
+        let spec = BucketRequest::parse(&request.decompressed_body().await?)?;
         Statement::AlterRetentionPolicy(AlterRetentionPolicy {
             name: policy.clone(),
             database: database.clone(),
-            options: wanted.options()?,
+            options: spec.options()?,
             default: false,
         })
     };
-    check_rights(&request.identity, &statement)?;
+    check_privileges(&request.identity, &statement)?;
     find(engine, &database, &policy)?;
     execute(service, statement).await?;
     if request.method == Method::DELETE {
-        return Ok(Answer::new(AnswerBody::empty()));
+        return Ok(HttpResponse::new(ResponseBody::empty()));
     }
     Ok(json(StatusCode::OK, &find(engine, &database, &policy)?))
 }
 
-fn check_rights(identity: &Identity, statement: &Statement) -> Result<(), HttpError> {
+fn check_privileges(identity: &Identity, statement: &Statement) -> Result<(), HttpError> {
     let query = Query {
         statements: vec![statement.clone()],
     };
@@ -164,37 +164,37 @@ fn check_rights(identity: &Identity, statement: &Statement) -> Result<(), HttpEr
 
 /// Executes a statement whose privileges were already checked.
 async fn execute(service: &QueryService, statement: Statement) -> Result<(), HttpError> {
-    let done = service.blocking(move |service| service.run_alone(&statement));
-    done.await.map_err(|error| match error {
-        QueryError::Invalid(text) | QueryError::Refused(text) => refused(text),
+    let task = service.run_blocking(move |service| service.run_internal(&statement));
+    task.await.map_err(|error| match error {
+        QueryError::Invalid(message) | QueryError::WriteRejected(message) => bucket_error(message),
         other => HttpError::Query(other),
     })
 }
 
-fn refused(text: String) -> HttpError {
-    HttpError::Parameter(format!("buckets - {text}"))
+fn bucket_error(message: String) -> HttpError {
+    HttpError::Parameter(format!("buckets - {message}"))
 }
 
 /// Splits a bucket id into database and policy, both of which are required.
-fn pair_of(id: &str) -> Result<(String, String), HttpError> {
-    match Target::of_bucket_name(id) {
-        Ok(Target {
+fn parse_bucket_id(id: &str) -> Result<(String, String), HttpError> {
+    match RequestTarget::from_bucket_name(id) {
+        Ok(RequestTarget {
             database,
             policy: Some(policy),
         }) => Ok((database, policy)),
-        Ok(_) => Err(refused(format!("illegal bucket name: {id:?}"))),
-        Err(error) => Err(refused(format!("illegal bucket name: {error}"))),
+        Ok(_) => Err(bucket_error(format!("illegal bucket name: {id:?}"))),
+        Err(error) => Err(bucket_error(format!("illegal bucket name: {error}"))),
     }
 }
 
 fn find(engine: &Engine, database: &str, policy: &str) -> Result<Value, HttpError> {
-    let found = engine.with_schema(|schema| {
+    let json = engine.with_schema(|schema| {
         let database = schema.database(database).ok()?;
         let mut policies = database.policies.iter();
-        let policy = policies.find(|found| found.name == policy)?;
-        Some(bucket(database, policy))
+        let policy = policies.find(|candidate| candidate.name == policy)?;
+        Some(bucket_json(database, policy))
     });
-    found.ok_or_else(|| not_found(&format!("{database}/{policy}")))
+    json.ok_or_else(|| not_found(&format!("{database}/{policy}")))
 }
 
 fn not_found(name: &str) -> HttpError {
@@ -204,45 +204,44 @@ fn not_found(name: &str) -> HttpError {
 /// Lists all buckets that `identity` may see, or the one given by `name` or `id`. `after` (the id of a bucket) or
 /// `offset`, together with `limit`, select a page.
 fn list(
-    parameters: &Parameters,
+    parameters: &RequestParameters,
     identity: &Identity,
     engine: &Engine,
-) -> Result<Answer, HttpError> {
-    let wanted = parameters.get("name").or(parameters.get("id"));
-    let wanted = wanted.map(Target::of_bucket_name).transpose()?;
+) -> Result<HttpResponse, HttpError> {
+    let filter = parameters.get("name").or(parameters.get("id"));
+    let filter = filter.map(RequestTarget::from_bucket_name).transpose()?;
     let after = parameters.get("after");
-    let last = after.map(Target::of_bucket_name).transpose()?;
-    let offset = number(parameters, "offset")?.unwrap_or(0);
-    if last.is_some() && parameters.get("offset").is_some() {
+    let cursor = after.map(RequestTarget::from_bucket_name).transpose()?;
+    let offset = parse_count(parameters, "offset")?.unwrap_or(0);
+    if cursor.is_some() && parameters.get("offset").is_some() {
         return Err(HttpError::Parameter(
             "list buckets cannot have both \"offset\" and \"after\" arguments".to_owned(),
         ));
     }
-    let limit = match number(parameters, "limit")? {
-        None => LIMIT,
+    let limit = match parse_count(parameters, "limit")? {
+        None => DEFAULT_LIMIT,
         Some(0) => usize::MAX,
         Some(limit) => limit,
     };
     let buckets: Option<Vec<Value>> = engine.with_schema(|schema| {
         let databases = schema.databases.values();
-        let databases = databases.filter(|database| identity.sees(&database.name));
-        let mut all = databases.flat_map(|database| {
+        let databases = databases.filter(|database| identity.can_see(&database.name));
+        let mut policies = databases.flat_map(|database| {
             let policies = database.policies.iter();
             policies.map(move |policy| (database, policy))
         });
-        if let Some(last) = &last {
-            all.find(|(database, policy)| is_wanted(last, database, policy))?;
+        if let Some(cursor) = &cursor {
+            policies.find(|(database, policy)| matches_target(cursor, database, policy))?;
         }
-        let listed = all
+        let page = policies
             .filter(|(database, policy)| {
-                let mut wanted = wanted.iter();
-                wanted.all(|wanted| is_wanted(wanted, database, policy))
+                let mut filter = filter.iter();
+                filter.all(|filter| matches_target(filter, database, policy))
             })
             .skip(offset)
             .take(limit);
         Some(
-            listed
-                .map(|(database, policy)| bucket(database, policy))
+            page.map(|(database, policy)| bucket_json(database, policy))
                 .collect(),
         )
     });
@@ -252,12 +251,12 @@ fn list(
     Ok(json(StatusCode::OK, &json!({ "buckets": buckets })))
 }
 
-fn is_wanted(wanted: &Target, database: &Database, policy: &Policy) -> bool {
-    let name = wanted.policy.as_deref().unwrap_or(&database.default_policy);
-    wanted.database == database.name && name == policy.name
+fn matches_target(target: &RequestTarget, database: &Database, policy: &Policy) -> bool {
+    let name = target.policy.as_deref().unwrap_or(&database.default_policy);
+    target.database == database.name && name == policy.name
 }
 
-fn bucket(database: &Database, policy: &Policy) -> Value {
+fn bucket_json(database: &Database, policy: &Policy) -> Value {
     let name = format!("{}/{}", database.name, policy.name);
     json!({
         "id": name,
@@ -275,7 +274,7 @@ fn bucket(database: &Database, policy: &Policy) -> Value {
 }
 
 /// Parses a number. As in InfluxDB, a negative number counts as 0.
-fn number(parameters: &Parameters, name: &str) -> Result<Option<usize>, HttpError> {
+fn parse_count(parameters: &RequestParameters, name: &str) -> Result<Option<usize>, HttpError> {
     let Some(text) = parameters.get(name) else {
         return Ok(None);
     };

@@ -6,7 +6,7 @@ use hyper::{Response, StatusCode};
 use influxql::ast::{
     BinaryOp, DeleteSeries, Expr, Measurement, MeasurementName, Source, Statement,
 };
-use influxql::deeper;
+use influxql::ensure_stack;
 use influxql::parse_query;
 use query::error::QueryError;
 use serde::Deserialize;
@@ -14,19 +14,19 @@ use services::statements::QueryService;
 use storage::Engine;
 
 use crate::http::common::error::HttpError;
-use crate::http::common::request::{Parameters, Received};
-use crate::http::common::response::{Answer, AnswerBody};
-use crate::http::common::target::Target;
+use crate::http::common::request::{HttpRequest, RequestParameters};
+use crate::http::common::response::{HttpResponse, ResponseBody};
+use crate::http::common::target::RequestTarget;
 
 /// The name of the measurement in predicates of InfluxDB 2.x.
-const MEASUREMENT: &str = "_measurement";
+const MEASUREMENT_KEY: &str = "_measurement";
 /// A pattern that matches any measurement.
-const ANY: &str = "^";
+const MATCH_ALL_REGEX: &str = "^";
 
 /// The body of a request.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct What {
+struct DeleteRequest {
     /// RFC 3339, inclusive.
     start: String,
     /// RFC 3339, exclusive.
@@ -41,32 +41,32 @@ struct What {
 /// When a check fails, with the messages of InfluxDB 1.12, in this order: privileges, bucket, body, times, predicate.
 pub async fn handle(
     service: &QueryService,
-    request: &mut Received,
+    request: &mut HttpRequest,
     engine: &Engine,
-) -> Result<Answer, HttpError> {
+) -> Result<HttpResponse, HttpError> {
     let target = check(&request.parameters, &request.identity, engine)?;
-    let body = request.body();
-    let what: What = serde_json::from_slice(&body)
+    let body = request.take_body();
+    let spec: DeleteRequest = serde_json::from_slice(&body)
         .map_err(|error| HttpError::Delete(format!("cannot parse request body: {error}")))?;
-    let delete = statement_of(&what, target.policy.as_deref())?;
+    let delete = build_statement(&spec, target.policy.as_deref())?;
     let (identity, database) = (request.identity.clone(), target.database.clone());
-    let deleted = service
-        .blocking(move |service| service.delete(&delete, &identity, database))
+    let result = service
+        .run_blocking(move |service| service.delete(&delete, &identity, database))
         .await;
-    deleted.map_err(|error| match error {
+    result.map_err(|error| match error {
         QueryError::Invalid(_) => HttpError::Delete(format!(
             "database: {:?}, retention policy: {:?}, start: {:?}, stop: {:?}, predicate: {:?}, error: {error}",
             target.database,
             target.policy.as_deref().unwrap_or_default(),
-            what.start,
-            what.stop,
-            what.predicate,
+            spec.start,
+            spec.stop,
+            spec.predicate,
         )),
         other => HttpError::Query(other),
     })?;
-    let mut answer = Response::new(AnswerBody::empty());
-    *answer.status_mut() = StatusCode::OK;
-    Ok(answer)
+    let mut response = Response::new(ResponseBody::empty());
+    *response.status_mut() = StatusCode::OK;
+    Ok(response)
 }
 
 /// The target of a request.
@@ -74,11 +74,11 @@ pub async fn handle(
 /// # Errors
 /// When a check fails that does not need the body.
 pub fn check(
-    parameters: &Parameters,
+    parameters: &RequestParameters,
     identity: &Identity,
     engine: &Engine,
-) -> Result<Target, HttpError> {
-    let target = Target::of_bucket(parameters).map_err(|error| match error {
+) -> Result<RequestTarget, HttpError> {
+    let target = RequestTarget::from_bucket_param(parameters).map_err(|error| match error {
         HttpError::Bucket(text) => HttpError::DeleteTarget(format!("bucket: {text}")),
         other => other,
     })?;
@@ -88,14 +88,18 @@ pub fn check(
     Ok(target)
 }
 
-fn check_target(target: &Target, engine: &Engine) -> Result<(), HttpError> {
+fn check_target(target: &RequestTarget, engine: &Engine) -> Result<(), HttpError> {
     let name = &target.database;
     engine.with_schema(|schema| {
         let database = schema
             .database(name)
             .map_err(|_| HttpError::DeleteTarget(format!("database not found: {name:?}")))?;
         let policy = target.policy.as_deref().unwrap_or(&database.default_policy);
-        if database.policies.iter().any(|found| found.name == policy) {
+        if database
+            .policies
+            .iter()
+            .any(|candidate| candidate.name == policy)
+        {
             return Ok(());
         }
         Err(HttpError::DeleteTarget(format!(
@@ -105,32 +109,32 @@ fn check_target(target: &Target, engine: &Engine) -> Result<(), HttpError> {
     })
 }
 
-fn statement_of(what: &What, policy: Option<&str>) -> Result<DeleteSeries, HttpError> {
+fn build_statement(spec: &DeleteRequest, policy: Option<&str>) -> Result<DeleteSeries, HttpError> {
     let mut conditions = vec![
-        time(BinaryOp::GtEq, instant("start", &what.start)?),
-        time(BinaryOp::Lt, instant("stop", &what.stop)?),
+        time_condition(BinaryOp::GtEq, parse_time("start", &spec.start)?),
+        time_condition(BinaryOp::Lt, parse_time("stop", &spec.stop)?),
     ];
     let mut measurement = None;
-    if !what.predicate.is_empty() {
-        let unreadable = |error: &dyn std::fmt::Display| {
+    if !spec.predicate.is_empty() {
+        let parse_error = |error: &dyn std::fmt::Display| {
             HttpError::Delete(format!(
                 "cannot parse predicate {:?}: {error}",
-                what.predicate
+                spec.predicate
             ))
         };
         // Parsed as a whole request, so that text after the predicate is not overlooked.
-        let parsed = parse_query(&format!("DELETE WHERE {}", what.predicate))
-            .map_err(|error| unreadable(&error))?;
+        let parsed = parse_query(&format!("DELETE WHERE {}", spec.predicate))
+            .map_err(|error| parse_error(&error))?;
         let [Statement::Delete(delete)] = parsed.statements.as_slice() else {
-            return Err(unreadable(&"unexpected text after the condition"));
+            return Err(parse_error(&"unexpected text after the condition"));
         };
         let condition = delete.condition.clone();
-        let condition = condition.ok_or_else(|| unreadable(&"expected a condition"))?;
-        conjunction(condition, what, &mut measurement, &mut conditions)?;
+        let condition = condition.ok_or_else(|| parse_error(&"expected a condition"))?;
+        split_conjunction(condition, spec, &mut measurement, &mut conditions)?;
     }
     let name = match measurement {
         Some(name) => MeasurementName::Name(name),
-        None => MeasurementName::Regex(ANY.to_string()),
+        None => MeasurementName::Regex(MATCH_ALL_REGEX.to_string()),
     };
     Ok(DeleteSeries {
         sources: vec![Source::Measurement(Measurement {
@@ -147,21 +151,23 @@ fn statement_of(what: &What, policy: Option<&str>) -> Result<DeleteSeries, HttpE
 }
 
 /// Splits a predicate into its conditions. InfluxDB allows only equality and `AND`.
-fn conjunction(
-    mut part: Expr,
-    what: &What,
+fn split_conjunction(
+    mut expr: Expr,
+    spec: &DeleteRequest,
     measurement: &mut Option<String>,
     conditions: &mut Vec<Expr>,
 ) -> Result<(), HttpError> {
-    match &mut part {
-        Expr::Paren(inner) => deeper(|| conjunction(inner.take(), what, measurement, conditions)),
+    match &mut expr {
+        Expr::Paren(inner) => {
+            ensure_stack(|| split_conjunction(inner.take(), spec, measurement, conditions))
+        }
         Expr::Binary {
             op: BinaryOp::And,
             lhs,
             rhs,
         } => {
-            deeper(|| conjunction(lhs.take(), what, measurement, conditions))?;
-            deeper(|| conjunction(rhs.take(), what, measurement, conditions))
+            ensure_stack(|| split_conjunction(lhs.take(), spec, measurement, conditions))?;
+            ensure_stack(|| split_conjunction(rhs.take(), spec, measurement, conditions))
         }
         Expr::Binary {
             op: BinaryOp::Eq,
@@ -173,7 +179,7 @@ fn conjunction(
                 **rhs = Expr::String(std::mem::take(name));
             }
             match (lhs.as_ref(), rhs.as_ref()) {
-                (Expr::VarRef { name, .. }, Expr::String(value)) if name == MEASUREMENT => {
+                (Expr::VarRef { name, .. }, Expr::String(value)) if name == MEASUREMENT_KEY => {
                     if measurement.as_ref().is_some_and(|other| other != value) {
                         return Err(HttpError::Delete(
                             "a predicate can name only one measurement".to_string(),
@@ -181,7 +187,7 @@ fn conjunction(
                     }
                     *measurement = Some(value.clone());
                 }
-                _ => conditions.push(part),
+                _ => conditions.push(expr),
             }
             Ok(())
         }
@@ -190,7 +196,7 @@ fn conjunction(
             ..
         } => Err(HttpError::Delete(format!(
             "predicate only supports equality operators and conjunctions. start: {:?}, stop: {:?}, predicate: {:?}",
-            what.start, what.stop, what.predicate
+            spec.start, spec.stop, spec.predicate
         ))),
         other => {
             conditions.push(other.take());
@@ -199,7 +205,7 @@ fn conjunction(
     }
 }
 
-fn instant(field: &str, text: &str) -> Result<i64, HttpError> {
+fn parse_time(field: &str, text: &str) -> Result<i64, HttpError> {
     if text.is_empty() {
         return Err(HttpError::Delete(format!(
             "{field} field in RFC3339Nano format required"
@@ -222,7 +228,7 @@ fn instant(field: &str, text: &str) -> Result<i64, HttpError> {
         .clamp(influxql::TIME_MIN, influxql::TIME_MAX))
 }
 
-fn time(op: BinaryOp, nanoseconds: i64) -> Expr {
+fn time_condition(op: BinaryOp, nanoseconds: i64) -> Expr {
     Expr::Binary {
         op,
         lhs: Box::new(Expr::VarRef {
@@ -237,32 +243,32 @@ fn time(op: BinaryOp, nanoseconds: i64) -> Expr {
 mod tests {
     use super::*;
 
-    fn deleted(predicate: &str) -> Result<String, String> {
-        let what = What {
+    fn statement_for(predicate: &str) -> Result<String, String> {
+        let spec = DeleteRequest {
             start: "1970-01-01T00:00:00Z".to_string(),
             stop: "1970-01-01T00:00:01.5Z".to_string(),
             predicate: predicate.to_string(),
         };
-        match statement_of(&what, None) {
+        match build_statement(&spec, None) {
             Ok(delete) => Ok(Statement::Delete(delete).to_string()),
             Err(error) => Err(error.to_string()),
         }
     }
 
     #[test]
-    fn a_predicate_becomes_a_statement() {
+    fn predicate_converts_to_delete_statement() {
         assert_eq!(
-            deleted("_measurement=\"m\" AND (host='a' AND \"site\"=\"b c\")").unwrap(),
+            statement_for("_measurement=\"m\" AND (host='a' AND \"site\"=\"b c\")").unwrap(),
             "DELETE FROM m WHERE time >= 0 AND time < 1500000000 AND host = 'a' AND site = 'b c'"
         );
         assert_eq!(
-            deleted("").unwrap(),
+            statement_for("").unwrap(),
             "DELETE FROM /^/ WHERE time >= 0 AND time < 1500000000"
         );
     }
 
     #[test]
-    fn what_could_delete_more_than_was_meant_is_refused() {
+    fn unsupported_predicates_are_rejected() {
         for predicate in [
             "host='a' OR host='b'",
             "host!='a'",
@@ -273,21 +279,21 @@ mod tests {
             "_measurement='a' AND _measurement='b'",
             "host=",
         ] {
-            assert!(deleted(predicate).is_err(), "{predicate}");
+            assert!(statement_for(predicate).is_err(), "{predicate}");
         }
     }
 
     #[test]
-    fn times_beyond_all_points_mean_all_points() {
+    fn out_of_range_times_are_clamped() {
         assert_eq!(
-            instant("start", "0001-01-01T00:00:00Z").unwrap(),
+            parse_time("start", "0001-01-01T00:00:00Z").unwrap(),
             influxql::TIME_MIN
         );
         assert_eq!(
-            instant("stop", "9999-12-31T23:59:59Z").unwrap(),
+            parse_time("stop", "9999-12-31T23:59:59Z").unwrap(),
             influxql::TIME_MAX
         );
-        assert!(instant("stop", "").is_err());
-        assert!(instant("stop", "yesterday").is_err());
+        assert!(parse_time("stop", "").is_err());
+        assert!(parse_time("stop", "yesterday").is_err());
     }
 }

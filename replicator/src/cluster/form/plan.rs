@@ -19,7 +19,7 @@ pub struct PeerView {
 
 /// This node's view of itself and its peers.
 #[derive(Debug, Clone)]
-pub struct View<'a> {
+pub struct FormationView<'a> {
     pub address: &'a str,
     pub phase: RaftPhase,
     pub seeds: &'a SeedSet,
@@ -28,62 +28,62 @@ pub struct View<'a> {
     pub has_schema: bool,
     /// Whether all peers were contacted and all that responded know whether they have databases, or the wait for that
     /// is over.
-    pub has_asked_all: bool,
+    pub has_contacted_all: bool,
     /// Whether founding needs all nodes of the seed set, not only a majority.
-    pub with_all: bool,
+    pub requires_all_seeds: bool,
     pub peers: Vec<PeerView>,
     /// Milliseconds for which this node and a majority have been founding together.
     pub ready_ms: u64,
     /// Milliseconds for which this node has been founding while others had a cluster.
-    pub left_out_ms: u64,
+    pub excluded_ms: u64,
     /// Milliseconds for which this node has been rejoining while no peer had a cluster.
-    pub searched_ms: u64,
+    pub rejoin_wait_ms: u64,
 }
 
 /// The next step.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub enum FormationStep {
     Wait,
     /// Take a random identity and wait to be added.
     Join,
     /// Take the founding identity.
-    Found,
+    Bootstrap,
     /// Found a cluster with the schema of this node and add the others.
-    FoundAlone,
+    BootstrapStandalone,
     /// Initialize Raft with all addresses of the seed set.
     Initialize,
     /// The others have a cluster without this identity: discard it.
-    GiveUp,
+    DiscardIdentity,
     /// An operator must act; the messages say how.
-    Refuse(Vec<String>),
+    Blocked(Vec<String>),
 }
 
 /// The delay between the nodes' turns to initialize Raft, in milliseconds.
-const RANK_MS: u64 = 5000;
+const INITIALIZE_STAGGER_MS: u64 = 5000;
 /// Milliseconds after which an unused founding identity is discarded.
-const LEFT_OUT_MS: u64 = 15_000;
+const EXCLUDED_TIMEOUT_MS: u64 = 15_000;
 /// Time for nodes that were stopped together to run again, in milliseconds.
-const SEARCHED_MS: u64 = 15_000;
+const REJOIN_TIMEOUT_MS: u64 = 15_000;
 
 /// The next step.
 #[must_use]
-pub fn step(view: &View<'_>) -> Step {
+pub fn next_step(view: &FormationView<'_>) -> FormationStep {
     let has_cluster = |peer: &PeerView| matches!(peer.phase, RaftPhase::Begun | RaftPhase::Formed);
     match view.phase {
-        RaftPhase::Undecided if view.has_schema => found_alone(view),
-        RaftPhase::Undecided if view.peers.iter().any(has_cluster) => Step::Join,
-        RaftPhase::Undecided if view.is_rejoining => search(view),
-        RaftPhase::Undecided => found(view),
-        RaftPhase::Founding => initialize(view),
-        RaftPhase::Begun | RaftPhase::Formed => Step::Wait,
+        RaftPhase::Undecided if view.has_schema => plan_standalone_bootstrap(view),
+        RaftPhase::Undecided if view.peers.iter().any(has_cluster) => FormationStep::Join,
+        RaftPhase::Undecided if view.is_rejoining => plan_rejoin(view),
+        RaftPhase::Undecided => plan_bootstrap(view),
+        RaftPhase::Founding => plan_initialize(view),
+        RaftPhase::Begun | RaftPhase::Formed => FormationStep::Wait,
     }
 }
 
 /// A node that belonged to a cluster never founds another one. It waits for the remaining members.
-fn search(view: &View<'_>) -> Step {
-    match view.has_asked_all && view.searched_ms >= SEARCHED_MS {
-        false => Step::Wait,
-        true => Step::Refuse(vec![
+fn plan_rejoin(view: &FormationView<'_>) -> FormationStep {
+    match view.has_contacted_all && view.rejoin_wait_ms >= REJOIN_TIMEOUT_MS {
+        false => FormationStep::Wait,
+        true => FormationStep::Blocked(vec![
             "it was a cluster member but has lost its Raft log (cluster.replicator_dir), and no reachable node \
              still has one: start the other nodes. If all have lost their Raft logs, run hyperbytedb-replicator \
              --force-new-cluster on a node that has all data, and start the others with empty directories"
@@ -92,15 +92,15 @@ fn search(view: &View<'_>) -> Step {
     }
 }
 
-fn needed(view: &View<'_>) -> usize {
-    match view.with_all {
+fn required_founders(view: &FormationView<'_>) -> usize {
+    match view.requires_all_seeds {
         true => view.seeds.addresses.len(),
         false => view.seeds.majority(),
     }
 }
 
 /// Whether a majority of the seed set would found a cluster with this node.
-fn has_majority(view: &View<'_>) -> bool {
+fn has_majority(view: &FormationView<'_>) -> bool {
     let hash = view.seeds.hash();
     let agrees = |peer: &&PeerView| {
         let is_ready = match peer.phase {
@@ -110,48 +110,50 @@ fn has_majority(view: &View<'_>) -> bool {
         };
         is_ready && peer.seed_hash == hash && view.seeds.addresses.contains(&peer.address)
     };
-    view.peers.iter().filter(agrees).count() + 1 >= needed(view)
+    view.peers.iter().filter(agrees).count() + 1 >= required_founders(view)
 }
 
-fn found(view: &View<'_>) -> Step {
+fn plan_bootstrap(view: &FormationView<'_>) -> FormationStep {
     // A peer with a schema founds the cluster and adds this node.
-    if !view.has_asked_all || view.peers.iter().any(|peer| peer.has_schema) {
-        return Step::Wait;
+    if !view.has_contacted_all || view.peers.iter().any(|peer| peer.has_schema) {
+        return FormationStep::Wait;
     }
     match has_majority(view) {
-        true => Step::Found,
-        false => differ(view),
+        true => FormationStep::Bootstrap,
+        false => report_seed_mismatch(view),
     }
 }
 
 /// Only one node may bring its schema into a new cluster. Nodes that join later receive the schema of the cluster and
 /// would lose their own.
-fn found_alone(view: &View<'_>) -> Step {
+fn plan_standalone_bootstrap(view: &FormationView<'_>) -> FormationStep {
     let remedy = "export the data you need, and start this node with empty directories";
-    let refuse = |peer: &PeerView, why: &str| {
+    let describe_conflict = |peer: &PeerView, reason: &str| {
         format!(
-            "this node has databases or users from before it joined a cluster, and {} {why}: {remedy}",
+            "this node has databases or users from before it joined a cluster, and {} {reason}: {remedy}",
             peer.address
         )
     };
-    let others = view.peers.iter();
-    let refused: Vec<String> = others
+    let peers = view.peers.iter();
+    let conflicts: Vec<String> = peers
         .filter_map(|peer| match peer.phase {
-            RaftPhase::Undecided if peer.has_schema => Some(refuse(peer, "also has some")),
+            RaftPhase::Undecided if peer.has_schema => {
+                Some(describe_conflict(peer, "also has some"))
+            }
             RaftPhase::Undecided => None,
-            _ => Some(refuse(peer, "already belongs to a cluster")),
+            _ => Some(describe_conflict(peer, "already belongs to a cluster")),
         })
         .collect();
-    match (refused.is_empty(), has_majority(view)) {
-        (false, _) => Step::Refuse(refused),
-        (true, true) if !view.has_asked_all => Step::Wait,
-        (true, true) => Step::FoundAlone,
-        (true, false) => differ(view),
+    match (conflicts.is_empty(), has_majority(view)) {
+        (false, _) => FormationStep::Blocked(conflicts),
+        (true, true) if !view.has_contacted_all => FormationStep::Wait,
+        (true, true) => FormationStep::BootstrapStandalone,
+        (true, false) => report_seed_mismatch(view),
     }
 }
 
 /// Reports the peers whose seed set differs, because they prevent founding.
-fn differ(view: &View<'_>) -> Step {
+fn report_seed_mismatch(view: &FormationView<'_>) -> FormationStep {
     let hash = view.seeds.hash();
     let differing: Vec<_> = view
         .peers
@@ -159,79 +161,81 @@ fn differ(view: &View<'_>) -> Step {
         .filter(|peer| peer.seed_hash != hash)
         .collect();
     match differing.is_empty() {
-        true => Step::Wait,
-        false => Step::Refuse(
+        true => FormationStep::Wait,
+        false => FormationStep::Blocked(
             differing
                 .iter()
-                .map(|peer| difference(view, peer))
+                .map(|peer| describe_seed_mismatch(view, peer))
                 .collect(),
         ),
     }
 }
 
 /// Describes how a peer's seed set differs from this node's.
-fn difference(view: &View<'_>, peer: &PeerView) -> String {
-    let own = &view.seeds.addresses;
-    let others = proto::config::seed_set(&peer.address, peer.peers.iter().map(String::as_str));
-    let theirs = others.addresses;
-    let only = |these: &[String], those: &[String]| {
-        let only: Vec<_> = these
+fn describe_seed_mismatch(view: &FormationView<'_>, peer: &PeerView) -> String {
+    let local_seeds = &view.seeds.addresses;
+    let seed_set = proto::config::seed_set(&peer.address, peer.peers.iter().map(String::as_str));
+    let peer_seeds = seed_set.addresses;
+    let only_in_first = |first: &[String], second: &[String]| {
+        let extra: Vec<_> = first
             .iter()
-            .filter(|one| !those.contains(one))
+            .filter(|address| !second.contains(address))
             .cloned()
             .collect();
-        match only.is_empty() {
+        match extra.is_empty() {
             true => "nothing".to_string(),
-            false => only.join(", "),
+            false => extra.join(", "),
         }
     };
     format!(
         "{} is configured with the nodes {}, but this node with {} (only on the peer: {}; only on this node: {}); \
          make cluster.peers and cluster.cluster_addr agree",
         peer.address,
-        theirs.join(", "),
-        own.join(", "),
-        only(&theirs, own),
-        only(own, &theirs),
+        peer_seeds.join(", "),
+        local_seeds.join(", "),
+        only_in_first(&peer_seeds, local_seeds),
+        only_in_first(local_seeds, &peer_seeds),
     )
 }
 
 /// All nodes that are founding the cluster, including this one, sorted.
-fn founders<'a>(view: &'a View<'_>) -> Vec<&'a str> {
+fn founders<'a>(view: &'a FormationView<'_>) -> Vec<&'a str> {
     let hash = view.seeds.hash();
     let founding = view.peers.iter().filter(|peer| peer.founding_hash == hash);
     let founding = founding.filter(|peer| peer.phase == RaftPhase::Founding);
-    let mut all: Vec<&str> = founding.map(|peer| peer.address.as_str()).collect();
-    all.push(view.address);
-    all.sort_unstable();
-    all
+    let mut addresses: Vec<&str> = founding.map(|peer| peer.address.as_str()).collect();
+    addresses.push(view.address);
+    addresses.sort_unstable();
+    addresses
 }
 
 /// Whether enough nodes are founding for one of them to initialize Raft.
 #[must_use]
-pub fn is_ready(view: &View<'_>) -> bool {
-    founders(view).len() >= needed(view)
+pub fn is_ready(view: &FormationView<'_>) -> bool {
+    founders(view).len() >= required_founders(view)
 }
 
-fn initialize(view: &View<'_>) -> Step {
+fn plan_initialize(view: &FormationView<'_>) -> FormationStep {
     let is_formed = |peer: &PeerView| peer.phase == RaftPhase::Formed;
     if view.peers.iter().any(is_formed) {
-        return match view.left_out_ms >= LEFT_OUT_MS {
-            true => Step::GiveUp,
-            false => Step::Wait,
+        return match view.excluded_ms >= EXCLUDED_TIMEOUT_MS {
+            true => FormationStep::DiscardIdentity,
+            false => FormationStep::Wait,
         };
     }
     if view.peers.iter().any(|peer| peer.phase == RaftPhase::Begun) {
-        return Step::Wait;
+        return FormationStep::Wait;
     }
     let founders = founders(view);
     let rank = founders
         .iter()
         .position(|address| *address == view.address)
         .unwrap_or(0);
-    match founders.len() >= needed(view) && view.ready_ms >= RANK_MS * rank as u64 {
-        true => Step::Initialize,
-        false => Step::Wait,
+    match founders.len() >= required_founders(view)
+        && view.ready_ms >= INITIALIZE_STAGGER_MS * rank as u64
+    {
+        true => FormationStep::Initialize,
+        false => FormationStep::Wait,
     }
 }
 
@@ -265,119 +269,145 @@ mod tests {
         }
     }
 
-    fn view<'a>(seeds: &'a SeedSet, phase: RaftPhase, peers: &[PeerView]) -> View<'a> {
-        View {
+    fn view<'a>(seeds: &'a SeedSet, phase: RaftPhase, peers: &[PeerView]) -> FormationView<'a> {
+        FormationView {
             address: "b",
             phase,
             seeds,
             is_rejoining: false,
             has_schema: false,
-            has_asked_all: true,
-            with_all: false,
+            has_contacted_all: true,
+            requires_all_seeds: false,
             peers: peers.to_vec(),
             ready_ms: 0,
-            left_out_ms: 0,
-            searched_ms: 0,
+            excluded_ms: 0,
+            rejoin_wait_ms: 0,
         }
     }
 
     use RaftPhase::{Begun, Formed, Founding, Undecided};
 
     #[test]
-    fn a_majority_founds_and_one_of_it_begins() {
+    fn majority_bootstraps_and_first_founder_initializes() {
         let seeds = seeds();
-        assert_eq!(step(&view(&seeds, Undecided, &[])), Step::Wait);
-        let two = view(&seeds, Undecided, &[peer("c", Undecided)]);
-        assert_eq!(step(&two), Step::Found);
-        let all = View {
-            with_all: true,
-            ..two
+        assert_eq!(
+            next_step(&view(&seeds, Undecided, &[])),
+            FormationStep::Wait
+        );
+        let majority = view(&seeds, Undecided, &[peer("c", Undecided)]);
+        assert_eq!(next_step(&majority), FormationStep::Bootstrap);
+        let requires_all = FormationView {
+            requires_all_seeds: true,
+            ..majority
         };
-        assert_eq!(step(&all), Step::Wait);
+        assert_eq!(next_step(&requires_all), FormationStep::Wait);
         // The peer's id must be on disk before any node initializes Raft.
         assert_eq!(
-            step(&view(&seeds, Founding, &[peer("c", Undecided)])),
-            Step::Wait
+            next_step(&view(&seeds, Founding, &[peer("c", Undecided)])),
+            FormationStep::Wait
         );
         assert_eq!(
-            step(&view(&seeds, Founding, &[peer("c", Founding)])),
-            Step::Initialize
+            next_step(&view(&seeds, Founding, &[peer("c", Founding)])),
+            FormationStep::Initialize
         );
-        let mut second = view(&seeds, Founding, &[peer("a", Founding)]);
-        assert_eq!(step(&second), Step::Wait);
-        second.ready_ms = 5000;
-        assert_eq!(step(&second), Step::Initialize);
+        let mut second_founder = view(&seeds, Founding, &[peer("a", Founding)]);
+        assert_eq!(next_step(&second_founder), FormationStep::Wait);
+        second_founder.ready_ms = 5000;
+        assert_eq!(next_step(&second_founder), FormationStep::Initialize);
         assert_eq!(
-            step(&view(&seeds, Founding, &[peer("a", Begun)])),
-            Step::Wait
+            next_step(&view(&seeds, Founding, &[peer("a", Begun)])),
+            FormationStep::Wait
         );
     }
 
     #[test]
-    fn who_comes_later_joins_and_never_founds() {
+    fn late_node_joins_instead_of_bootstrapping() {
         let seeds = seeds();
         for phase in [Begun, Formed] {
-            let late = view(&seeds, Undecided, &[peer("a", phase), peer("c", Undecided)]);
-            assert_eq!(step(&late), Step::Join);
+            let late_node = view(&seeds, Undecided, &[peer("a", phase), peer("c", Undecided)]);
+            assert_eq!(next_step(&late_node), FormationStep::Join);
         }
-        let mut back = view(
+        let mut rejoining = view(
             &seeds,
             Undecided,
             &[peer("a", Undecided), peer("c", Undecided)],
         );
-        back.is_rejoining = true;
-        assert_eq!(step(&back), Step::Wait);
-        back.searched_ms = SEARCHED_MS;
-        let Step::Refuse(told) = step(&back) else {
+        rejoining.is_rejoining = true;
+        assert_eq!(next_step(&rejoining), FormationStep::Wait);
+        rejoining.rejoin_wait_ms = REJOIN_TIMEOUT_MS;
+        let FormationStep::Blocked(messages) = next_step(&rejoining) else {
             panic!("expected an error message");
         };
-        assert!(told[0].contains("--force-new-cluster"), "{told:?}");
-        let mut other = peer("a", Undecided);
-        other.is_rejoining = true;
-        assert_eq!(step(&view(&seeds, Undecided, &[other])), Step::Wait);
-        let mut left_out = view(&seeds, Founding, &[peer("a", Formed)]);
-        assert_eq!(step(&left_out), Step::Wait);
-        left_out.left_out_ms = 15_000;
-        assert_eq!(step(&left_out), Step::GiveUp);
+        assert!(messages[0].contains("--force-new-cluster"), "{messages:?}");
+        let mut other_peer = peer("a", Undecided);
+        other_peer.is_rejoining = true;
+        assert_eq!(
+            next_step(&view(&seeds, Undecided, &[other_peer])),
+            FormationStep::Wait
+        );
+        let mut excluded = view(&seeds, Founding, &[peer("a", Formed)]);
+        assert_eq!(next_step(&excluded), FormationStep::Wait);
+        excluded.excluded_ms = 15_000;
+        assert_eq!(next_step(&excluded), FormationStep::DiscardIdentity);
     }
 
     #[test]
-    fn a_node_that_ran_alone_brings_its_schema_and_no_second_one_does() {
+    fn only_one_standalone_node_may_contribute_schema() {
         let seeds = seeds();
         let with_schema = |peers: &[PeerView]| {
-            step(&View {
+            next_step(&FormationView {
                 has_schema: true,
                 ..view(&seeds, Undecided, peers)
             })
         };
-        assert_eq!(with_schema(&[]), Step::Wait);
-        assert_eq!(with_schema(&[peer("a", Undecided)]), Step::FoundAlone);
-        let mut other = peer("a", Undecided);
-        other.has_schema = true;
-        assert!(matches!(with_schema(&[other.clone()]), Step::Refuse(_)));
-        assert!(matches!(with_schema(&[peer("a", Formed)]), Step::Refuse(_)));
+        assert_eq!(with_schema(&[]), FormationStep::Wait);
+        assert_eq!(
+            with_schema(&[peer("a", Undecided)]),
+            FormationStep::BootstrapStandalone
+        );
+        let mut other_peer = peer("a", Undecided);
+        other_peer.has_schema = true;
+        assert!(matches!(
+            with_schema(&[other_peer.clone()]),
+            FormationStep::Blocked(_)
+        ));
+        assert!(matches!(
+            with_schema(&[peer("a", Formed)]),
+            FormationStep::Blocked(_)
+        ));
         // An empty node waits for the node with a schema instead of founding a cluster without it.
-        let empty = [other.clone(), peer("c", Undecided)];
-        assert_eq!(step(&view(&seeds, Undecided, &empty)), Step::Wait);
-        other.phase = Begun;
-        assert_eq!(step(&view(&seeds, Undecided, &[other])), Step::Join);
+        let peers = [other_peer.clone(), peer("c", Undecided)];
+        assert_eq!(
+            next_step(&view(&seeds, Undecided, &peers)),
+            FormationStep::Wait
+        );
+        other_peer.phase = Begun;
+        assert_eq!(
+            next_step(&view(&seeds, Undecided, &[other_peer])),
+            FormationStep::Join
+        );
     }
 
     #[test]
-    fn seed_sets_that_differ_found_nothing_and_say_how() {
+    fn seed_mismatch_blocks_bootstrap_and_is_reported() {
         let seeds = seeds();
-        let mut other = peer("a", Undecided);
-        other.peers = vec!["b".into(), "d".into()];
-        other.seed_hash = 1;
-        let Step::Refuse(told) = step(&view(&seeds, Undecided, &[other.clone()])) else {
+        let mut other_peer = peer("a", Undecided);
+        other_peer.peers = vec!["b".into(), "d".into()];
+        other_peer.seed_hash = 1;
+        let FormationStep::Blocked(messages) =
+            next_step(&view(&seeds, Undecided, &[other_peer.clone()]))
+        else {
             panic!("expected the bootstrap to be blocked");
         };
         assert!(
-            told[0].contains("only on the peer: d; only on this node: c"),
-            "{told:?}"
+            messages[0].contains("only on the peer: d; only on this node: c"),
+            "{messages:?}"
         );
-        other.phase = Founding;
-        other.founding_hash = 1;
-        assert_eq!(step(&view(&seeds, Founding, &[other])), Step::Wait);
+        other_peer.phase = Founding;
+        other_peer.founding_hash = 1;
+        assert_eq!(
+            next_step(&view(&seeds, Founding, &[other_peer])),
+            FormationStep::Wait
+        );
     }
 }

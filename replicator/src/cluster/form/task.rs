@@ -9,49 +9,52 @@ use proto::config::fingerprint;
 use proto::v1::RaftPhase;
 use tokio::time::Instant;
 
-use super::alone;
-use super::plan::{PeerView, Step, View, is_ready, step};
-use crate::cluster::{begin, restart, stop};
-use crate::database_monitor::refresh;
+use super::plan::{FormationStep, FormationView, PeerView, is_ready, next_step};
+use super::standalone;
+use crate::cluster::{restart, start, stop};
+use crate::database_monitor::refresh_state;
 use crate::database_monitor::was_rolled_back;
-use crate::hello::introduction::introduction;
+use crate::heartbeat::introduction::introduction;
 use crate::node::Node;
-use crate::peer::directory::Heard;
-use crate::raft::identity::Identity;
+use crate::peer::directory::Heartbeat;
+use crate::raft::identity::RaftIdentity;
 use crate::raft::log_store::LogStore;
 use crate::raft::types::RaftNode;
-use crate::reminder::Reminder;
+use crate::reminder::WarningThrottle;
 
-const LOOK_EACH: Duration = Duration::from_millis(250);
-const HEARD: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(3);
 /// Longest wait for peers to report whether they have databases.
-const UNKNOWN_MAX: Duration = Duration::from_secs(15);
+const PEER_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The times at which the conditions of a [`View`] began to hold.
+/// The times at which the conditions of a [`FormationView`] began to hold.
 #[derive(Debug, Default)]
-struct Clocks {
-    ready: Option<Instant>,
-    left_out: Option<Instant>,
-    searching: Option<Instant>,
+struct FormationTimers {
+    ready_since: Option<Instant>,
+    excluded_since: Option<Instant>,
+    rejoining_since: Option<Instant>,
 }
 
-impl Clocks {
+impl FormationTimers {
     /// Fills in the durations of a view.
-    fn note(&mut self, view: &mut View<'_>) {
+    fn update(&mut self, view: &mut FormationView<'_>) {
         let is_founding = view.phase == RaftPhase::Founding;
-        let is_searching = view.phase == RaftPhase::Undecided && view.is_rejoining;
-        let has = |phase| view.peers.iter().any(|peer| peer.phase == phase);
-        let (is_formed, has_begun) = (has(RaftPhase::Formed), has(RaftPhase::Begun));
-        view.ready_ms = lasting(&mut self.ready, is_founding && is_ready(view));
-        view.left_out_ms = lasting(&mut self.left_out, is_founding && is_formed);
-        let is_lost = is_searching && !is_formed && !has_begun;
-        view.searched_ms = lasting(&mut self.searching, is_lost);
+        let is_rejoining = view.phase == RaftPhase::Undecided && view.is_rejoining;
+        let any_peer_in = |phase| view.peers.iter().any(|peer| peer.phase == phase);
+        let (is_formed, has_begun) = (
+            any_peer_in(RaftPhase::Formed),
+            any_peer_in(RaftPhase::Begun),
+        );
+        view.ready_ms = elapsed_ms_while(&mut self.ready_since, is_founding && is_ready(view));
+        view.excluded_ms = elapsed_ms_while(&mut self.excluded_since, is_founding && is_formed);
+        let has_no_cluster = is_rejoining && !is_formed && !has_begun;
+        view.rejoin_wait_ms = elapsed_ms_while(&mut self.rejoining_since, has_no_cluster);
     }
 }
 
 /// Milliseconds for which a condition has held; 0 if it does not hold.
-fn lasting(since: &mut Option<Instant>, is_so: bool) -> u64 {
-    if !is_so {
+fn elapsed_ms_while(since: &mut Option<Instant>, condition: bool) -> u64 {
+    if !condition {
         *since = None;
         return 0;
     }
@@ -69,31 +72,31 @@ pub fn founding_id(address: &str) -> u64 {
 ///
 /// # Errors
 /// When the identity or the Raft log cannot be used.
-pub async fn run(node: Arc<Node>, directory: PathBuf, log: LogStore) -> Result<(), String> {
+pub async fn run(node: Arc<Node>, directory: PathBuf, raft_log: LogStore) -> Result<(), String> {
     let state = wait_for_database(&node).await;
-    let mut identity = Identity::load(&directory)?;
+    let mut identity = RaftIdentity::load(&directory)?;
     let applied = state.applied.map_or(0, |applied| applied.index);
     let mut is_rejoining = !state.cluster_id.is_empty();
-    if identity.is_some() && applied < log.purged_index()? {
+    if identity.is_some() && applied < raft_log.purged_index()? {
         tracing::error!(
             "the database has lost schema changes that are no longer in the Raft log: this node joins the \
              cluster as a new member"
         );
-        give_up(&directory, &log)?;
+        discard_identity(&directory, &raft_log)?;
         identity = None;
         is_rejoining = true;
     }
     let is_empty = applied == 0 && !state.has_own_schema;
-    if is_empty && identity.is_some() && log.has_begun()? {
+    if is_empty && identity.is_some() && raft_log.is_initialized()? {
         // The Raft log restores the schema, but only other nodes have the points.
-        begin_syncing(&node).await;
+        start_initial_sync(&node).await;
     }
     if let Some(identity) = &identity {
         // Published first, because other nodes might otherwise found a new cluster in the meantime.
-        show(
+        publish_phase(
             &node,
             Some(identity),
-            phase_of(Some(identity), &log)?,
+            current_phase(Some(identity), &raft_log)?,
             is_rejoining,
         );
         if was_rolled_back(&node).await {
@@ -101,64 +104,65 @@ pub async fn run(node: Arc<Node>, directory: PathBuf, log: LogStore) -> Result<(
             node.alarms.is_rolled_back.send_replace(true);
             return std::future::pending().await;
         }
-        restart(&node, identity, &log).await?;
+        restart(&node, identity, &raft_log).await?;
     }
-    let (mut clocks, mut told) = (Clocks::default(), Reminder::default());
-    let began = Instant::now();
+    let (mut timers, mut reminder) = (FormationTimers::default(), WarningThrottle::default());
+    let started_at = Instant::now();
     loop {
-        let phase = phase_of(identity.as_ref(), &log)?;
-        show(&node, identity.as_ref(), phase, is_rejoining);
-        let mut view = view_of(&node, phase, is_rejoining);
-        view.has_asked_all |= began.elapsed() >= UNKNOWN_MAX;
-        clocks.note(&mut view);
-        match step(&view) {
-            Step::Wait => {}
-            Step::Join => {
+        let phase = current_phase(identity.as_ref(), &raft_log)?;
+        publish_phase(&node, identity.as_ref(), phase, is_rejoining);
+        let mut view = build_view(&node, phase, is_rejoining);
+        view.has_contacted_all |= started_at.elapsed() >= PEER_DISCOVERY_TIMEOUT;
+        timers.update(&mut view);
+        match next_step(&view) {
+            FormationStep::Wait => {}
+            FormationStep::Join => {
                 if is_empty {
-                    begin_syncing(&node).await;
+                    start_initial_sync(&node).await;
                 }
-                let made = Identity::new(node.random.next().max(1), "");
-                identity = Some(take(&node, &directory, made, &log).await?);
+                let new_identity = RaftIdentity::new(node.random.next().max(1), "");
+                identity = Some(adopt_identity(&node, &directory, new_identity, &raft_log).await?);
             }
-            Step::Found => {
-                let made = Identity::new(founding_id(node.address()), &node.seeds.text());
-                identity = Some(take(&node, &directory, made, &log).await?);
+            FormationStep::Bootstrap => {
+                let new_identity =
+                    RaftIdentity::new(founding_id(node.address()), &node.seeds.text());
+                identity = Some(adopt_identity(&node, &directory, new_identity, &raft_log).await?);
             }
-            Step::FoundAlone => {
-                let made = alone::found(&node, &directory, &log).await?;
-                restart(&node, &made, &log).await?;
-                identity = Some(made);
+            FormationStep::BootstrapStandalone => {
+                let new_identity = standalone::bootstrap(&node, &directory, &raft_log).await?;
+                restart(&node, &new_identity, &raft_log).await?;
+                identity = Some(new_identity);
             }
-            Step::Initialize => initialize(&node, identity.as_ref()).await,
-            Step::GiveUp => {
+            FormationStep::Initialize => initialize(&node, identity.as_ref()).await,
+            FormationStep::DiscardIdentity => {
                 stop(&node).await;
-                give_up(&directory, &log)?;
+                discard_identity(&directory, &raft_log)?;
                 identity = None;
                 is_rejoining = true;
             }
-            Step::Refuse(sentences) => {
-                if told.is_due() {
-                    for sentence in sentences {
-                        tracing::error!("this node is not in a cluster: {sentence}");
+            FormationStep::Blocked(messages) => {
+                if reminder.is_due() {
+                    for message in messages {
+                        tracing::error!("this node is not in a cluster: {message}");
                     }
                 }
             }
         }
-        tokio::time::sleep(LOOK_EACH).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Marks the database as incomplete before it applies any schema change.
-async fn begin_syncing(node: &Node) {
+async fn start_initial_sync(node: &Node) {
     while let Err(error) = node.database.set_syncing(true).await {
         tracing::warn!(%error, "cannot tell the database to wait for an initial sync");
-        tokio::time::sleep(LOOK_EACH).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    refresh(node).await;
+    refresh_state(node).await;
 }
 
 async fn wait_for_database(node: &Node) -> proto::v1::StateResponse {
-    let mut states = node.observed.state.subscribe();
+    let mut states = node.database_status.state.subscribe();
     loop {
         if let Some(state) = states.borrow_and_update().clone() {
             return state;
@@ -169,86 +173,96 @@ async fn wait_for_database(node: &Node) -> proto::v1::StateResponse {
     }
 }
 
-fn phase_of(identity: Option<&Identity>, log: &LogStore) -> Result<RaftPhase, String> {
+fn current_phase(
+    identity: Option<&RaftIdentity>,
+    raft_log: &LogStore,
+) -> Result<RaftPhase, String> {
     Ok(match identity {
         None => RaftPhase::Undecided,
-        Some(identity) if !identity.seeds.is_empty() && !log.has_begun()? => RaftPhase::Founding,
+        Some(identity) if !identity.seeds.is_empty() && !raft_log.is_initialized()? => {
+            RaftPhase::Founding
+        }
         Some(_) => RaftPhase::Begun,
     })
 }
 
 /// Publishes the phase of this node for its introduction.
-fn show(node: &Node, identity: Option<&Identity>, phase: RaftPhase, is_rejoining: bool) {
+fn publish_phase(
+    node: &Node,
+    identity: Option<&RaftIdentity>,
+    phase: RaftPhase,
+    is_rejoining: bool,
+) {
     let founding = identity.filter(|identity| !identity.seeds.is_empty());
     node.raft.view.send_modify(|view| {
         view.phase = phase;
-        view.raft_id = identity.map_or(0, Identity::raft_id);
+        view.raft_id = identity.map_or(0, RaftIdentity::raft_id);
         view.founding_hash = founding.map_or(0, |identity| fingerprint(&identity.seeds));
         view.is_rejoining = is_rejoining;
     });
 }
 
-fn view_of(node: &Node, phase: RaftPhase, is_rejoining: bool) -> View<'_> {
-    let heard = node.directory.heard_within(HEARD);
-    let knows = |heard: &Heard| {
-        let sender = heard.introduction.sender.as_ref();
+fn build_view(node: &Node, phase: RaftPhase, is_rejoining: bool) -> FormationView<'_> {
+    let heartbeats = node.directory.heartbeats_within(MAX_HEARTBEAT_AGE);
+    let has_db_id = |heartbeat: &Heartbeat| {
+        let sender = heartbeat.introduction.sender.as_ref();
         sender.is_some_and(|sender| sender.db_id != 0)
     };
-    let all_know = heard.iter().all(knows);
-    let peers = heard.into_iter().filter_map(|heard| {
-        let told = heard.introduction;
-        let address = told.sender.as_ref()?.cluster_addr.clone();
+    let all_have_db_id = heartbeats.iter().all(has_db_id);
+    let peers = heartbeats.into_iter().filter_map(|heartbeat| {
+        let peer = heartbeat.introduction;
+        let address = peer.sender.as_ref()?.cluster_addr.clone();
         Some(PeerView {
-            phase: told.phase(),
-            seed_hash: told.seed_hash,
-            founding_hash: told.founding_hash,
-            is_rejoining: told.rejoining,
-            has_schema: told.has_own_schema,
-            peers: told.peers,
+            phase: peer.phase(),
+            seed_hash: peer.seed_hash,
+            founding_hash: peer.founding_hash,
+            is_rejoining: peer.rejoining,
+            has_schema: peer.has_own_schema,
+            peers: peer.peers,
             address,
         })
     });
-    View {
+    FormationView {
         address: node.address(),
         phase,
         seeds: &node.seeds,
         is_rejoining,
         has_schema: introduction(node).has_own_schema,
-        has_asked_all: all_know && node.directory.has_asked_all(),
-        with_all: node.config.cluster.found_with_all,
+        has_contacted_all: all_have_db_id && node.directory.has_contacted_all(),
+        requires_all_seeds: node.config.cluster.found_with_all,
         peers: peers
-            .filter(|peer| node.directory.blocked(&peer.address).is_none())
+            .filter(|peer| node.directory.block_reason(&peer.address).is_none())
             .collect(),
         ready_ms: 0,
-        left_out_ms: 0,
-        searched_ms: 0,
+        excluded_ms: 0,
+        rejoin_wait_ms: 0,
     }
 }
 
-fn give_up(directory: &std::path::Path, log: &LogStore) -> Result<(), String> {
+fn discard_identity(directory: &std::path::Path, raft_log: &LogStore) -> Result<(), String> {
     // The identity is discarded first: with an identity but without the log, this node would have forgotten its votes.
-    Identity::discard(directory).map_err(|error| error.to_string())?;
-    log.clear()
+    RaftIdentity::discard(directory).map_err(|error| error.to_string())?;
+    raft_log.clear()
 }
 
-async fn take(
+async fn adopt_identity(
     node: &Arc<Node>,
     directory: &std::path::Path,
-    identity: Identity,
-    log: &LogStore,
-) -> Result<Identity, String> {
-    log.clear()?;
+    identity: RaftIdentity,
+    raft_log: &LogStore,
+) -> Result<RaftIdentity, String> {
+    raft_log.clear()?;
     identity.save(directory).map_err(|error| {
         format!(
             "cannot write the Raft identity to {}: {error}",
             directory.display()
         )
     })?;
-    begin(node, &identity, log).await?;
+    start(node, &identity, raft_log).await?;
     Ok(identity)
 }
 
-async fn initialize(node: &Node, identity: Option<&Identity>) {
+async fn initialize(node: &Node, identity: Option<&RaftIdentity>) {
     let raft = node.raft.handle.borrow().clone();
     let (Some(raft), Some(identity)) = (raft, identity) else {
         return;

@@ -8,12 +8,12 @@ pub struct Candidate {
     pub address: String,
     pub raft_id: u64,
     /// Whether the node belongs to a cluster, as opposed to a founder that is still waiting.
-    pub is_begun: bool,
+    pub has_started_raft: bool,
 }
 
 /// The leader's view of the cluster.
 #[derive(Debug, Clone, Default)]
-pub struct View {
+pub struct MembershipView {
     pub leader: u64,
     /// Whether the last membership change is committed.
     pub is_committed: bool,
@@ -22,9 +22,9 @@ pub struct View {
     /// The addresses of voters and learners in the Raft membership.
     pub nodes: BTreeMap<u64, String>,
     /// The number of Raft log entries that each learner lacks.
-    pub behind: BTreeMap<u64, u64>,
+    pub learner_lag: BTreeMap<u64, u64>,
     /// The nodes with a recent heartbeat, including the leader itself.
-    pub heard: Vec<Candidate>,
+    pub live_nodes: Vec<Candidate>,
     /// Addresses that may belong to the cluster, because they are configured or were added.
     pub allowed: BTreeSet<String>,
     /// Addresses that were removed.
@@ -35,7 +35,7 @@ pub struct View {
 
 /// A membership change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub enum MembershipStep {
     Wait,
     /// Set the voters. This also ends a joint membership.
     SetVoters(BTreeSet<u64>),
@@ -53,112 +53,125 @@ pub enum Step {
 }
 
 /// The number of entries that a learner may lack when it becomes a voter.
-const BEHIND_MAX: u64 = 100;
+const MAX_PROMOTION_LAG: u64 = 100;
 
 /// The next step.
 #[must_use]
-pub fn step(view: &View) -> Step {
+pub fn next_step(view: &MembershipView) -> MembershipStep {
     if !view.is_committed {
-        return Step::Wait;
+        return MembershipStep::Wait;
     }
     if view.is_joint {
-        return Step::SetVoters(view.voters.clone());
+        return MembershipStep::SetVoters(view.voters.clone());
     }
-    if let Some(step) = follow(view).or_else(|| remove(view)) {
+    if let Some(step) = plan_address_change(view).or_else(|| plan_removal(view)) {
         return step;
     }
     if view.may_drop_founders
-        && let Some(step) = drop_founders(view)
+        && let Some(step) = plan_founder_removal(view)
     {
         return step;
     }
-    if let Some(step) = promote(view) {
+    if let Some(step) = plan_promotion(view) {
         return step;
     }
-    add(view).unwrap_or(Step::Wait)
+    plan_addition(view).unwrap_or(MembershipStep::Wait)
 }
 
 /// Updates the address of a member that has moved: its new address was added, and its old one was removed.
-fn follow(view: &View) -> Option<Step> {
-    let has_moved = |heard: &&Candidate| {
-        let before = view.nodes.get(&heard.raft_id);
-        before.is_some_and(|before| *before != heard.address && view.removed.contains(before))
-            && view.allowed.contains(&heard.address)
-            && !view.removed.contains(&heard.address)
+fn plan_address_change(view: &MembershipView) -> Option<MembershipStep> {
+    let has_moved = |candidate: &&Candidate| {
+        let old_address = view.nodes.get(&candidate.raft_id);
+        old_address.is_some_and(|old_address| {
+            *old_address != candidate.address && view.removed.contains(old_address)
+        }) && view.allowed.contains(&candidate.address)
+            && !view.removed.contains(&candidate.address)
     };
-    let moved = view.heard.iter().find(has_moved)?;
-    Some(Step::SetAddress {
+    let moved = view.live_nodes.iter().find(has_moved)?;
+    Some(MembershipStep::SetAddress {
         raft_id: moved.raft_id,
         address: moved.address.clone(),
     })
 }
 
-fn remove(view: &View) -> Option<Step> {
-    let gone = view
+fn plan_removal(view: &MembershipView) -> Option<MembershipStep> {
+    let removed_nodes = view
         .nodes
         .iter()
         .filter(|(_, address)| view.removed.contains(*address));
-    let (id, _) = gone.min_by_key(|(id, _)| **id == view.leader)?;
+    let (id, _) = removed_nodes.min_by_key(|(id, _)| **id == view.leader)?;
     Some(match (*id == view.leader, view.voters.contains(id)) {
-        (true, _) => Step::HandOver,
-        (false, true) => without(view, &BTreeSet::from([*id])),
-        (false, false) => Step::RemoveLearner(*id),
+        (true, _) => MembershipStep::HandOver,
+        (false, true) => remove_voters(view, &BTreeSet::from([*id])),
+        (false, false) => MembershipStep::RemoveLearner(*id),
     })
 }
 
-fn without(view: &View, gone: &BTreeSet<u64>) -> Step {
-    Step::SetVoters(view.voters.difference(gone).copied().collect())
+fn remove_voters(view: &MembershipView, removed_ids: &BTreeSet<u64>) -> MembershipStep {
+    MembershipStep::SetVoters(view.voters.difference(removed_ids).copied().collect())
 }
 
 /// Removes founding ids that no node ever used. The nodes join as learners instead.
-fn drop_founders(view: &View) -> Option<Step> {
-    let is_heard = |id: &u64| view.heard.iter().any(|heard| heard.raft_id == *id);
-    let silent = view
+fn plan_founder_removal(view: &MembershipView) -> Option<MembershipStep> {
+    let is_live = |id: &u64| {
+        view.live_nodes
+            .iter()
+            .any(|candidate| candidate.raft_id == *id)
+    };
+    let absent = view
         .voters
         .iter()
-        .filter(|id| **id != view.leader && !is_heard(id));
-    let silent: BTreeSet<u64> = silent.copied().collect();
-    let keeps_most = 2 * silent.len() < view.voters.len();
-    (!silent.is_empty() && keeps_most).then(|| without(view, &silent))
+        .filter(|id| **id != view.leader && !is_live(id));
+    let absent: BTreeSet<u64> = absent.copied().collect();
+    let keeps_majority = 2 * absent.len() < view.voters.len();
+    (!absent.is_empty() && keeps_majority).then(|| remove_voters(view, &absent))
 }
 
 /// Promotes a learner that has caught up. It replaces any voter with the same address.
-fn promote(view: &View) -> Option<Step> {
+fn plan_promotion(view: &MembershipView) -> Option<MembershipStep> {
     let learners = view
         .nodes
         .iter()
         .filter(|(id, _)| !view.voters.contains(id));
     for (id, address) in learners {
-        let twin = view.heard.iter().find(|heard| heard.address == *address);
-        if twin.is_some_and(|heard| heard.raft_id != *id) {
-            return Some(Step::RemoveLearner(*id));
+        let live_node = view
+            .live_nodes
+            .iter()
+            .find(|candidate| candidate.address == *address);
+        if live_node.is_some_and(|candidate| candidate.raft_id != *id) {
+            return Some(MembershipStep::RemoveLearner(*id));
         }
-        let is_near = view
-            .behind
+        let is_caught_up = view
+            .learner_lag
             .get(id)
-            .is_some_and(|behind| *behind <= BEHIND_MAX);
-        if is_near && twin.is_some() {
-            let same = |voter: &&u64| view.nodes.get(voter) != Some(address);
-            let mut voters: BTreeSet<u64> = view.voters.iter().filter(same).copied().collect();
+            .is_some_and(|lag| *lag <= MAX_PROMOTION_LAG);
+        if is_caught_up && live_node.is_some() {
+            let has_other_address = |voter: &&u64| view.nodes.get(voter) != Some(address);
+            let mut voters: BTreeSet<u64> = view
+                .voters
+                .iter()
+                .filter(has_other_address)
+                .copied()
+                .collect();
             voters.insert(*id);
-            return Some(Step::SetVoters(voters));
+            return Some(MembershipStep::SetVoters(voters));
         }
     }
     None
 }
 
-fn add(view: &View) -> Option<Step> {
-    let is_new = |heard: &&Candidate| {
-        heard.is_begun
-            && heard.raft_id != 0
-            && !view.nodes.contains_key(&heard.raft_id)
-            && view.allowed.contains(&heard.address)
-            && !view.removed.contains(&heard.address)
+fn plan_addition(view: &MembershipView) -> Option<MembershipStep> {
+    let is_new = |candidate: &&Candidate| {
+        candidate.has_started_raft
+            && candidate.raft_id != 0
+            && !view.nodes.contains_key(&candidate.raft_id)
+            && view.allowed.contains(&candidate.address)
+            && !view.removed.contains(&candidate.address)
     };
-    let new = view.heard.iter().find(is_new)?;
-    Some(Step::AddLearner {
-        raft_id: new.raft_id,
-        address: new.address.clone(),
+    let new_node = view.live_nodes.iter().find(is_new)?;
+    Some(MembershipStep::AddLearner {
+        raft_id: new_node.raft_id,
+        address: new_node.address.clone(),
     })
 }
 
@@ -166,106 +179,112 @@ fn add(view: &View) -> Option<Step> {
 mod tests {
     use super::*;
 
-    fn view() -> View {
+    fn view() -> MembershipView {
         let nodes = [(1, "a"), (2, "b"), (3, "c")];
-        View {
+        MembershipView {
             leader: 1,
             is_committed: true,
             voters: [1, 2, 3].into(),
             nodes: nodes.map(|(id, address)| (id, address.to_string())).into(),
-            heard: [(2, "b"), (3, "c")]
-                .map(|(id, address)| heard(id, address))
+            live_nodes: [(2, "b"), (3, "c")]
+                .map(|(id, address)| candidate(id, address))
                 .into(),
             allowed: ["a", "b", "c"].map(str::to_string).into(),
-            ..View::default()
+            ..MembershipView::default()
         }
     }
 
-    fn heard(raft_id: u64, address: &str) -> Candidate {
+    fn candidate(raft_id: u64, address: &str) -> Candidate {
         Candidate {
             address: address.into(),
             raft_id,
-            is_begun: true,
+            has_started_raft: true,
         }
     }
 
     #[test]
-    fn a_disk_that_was_lost_comes_back_as_another_member() {
+    fn node_with_lost_disk_rejoins_as_new_member() {
         let mut view = view();
-        assert_eq!(step(&view), Step::Wait);
-        view.heard[1].raft_id = 9;
-        let add = Step::AddLearner {
+        assert_eq!(next_step(&view), MembershipStep::Wait);
+        view.live_nodes[1].raft_id = 9;
+        let add = MembershipStep::AddLearner {
             raft_id: 9,
             address: "c".into(),
         };
-        assert_eq!(step(&view), add);
+        assert_eq!(next_step(&view), add);
         view.nodes.insert(9, "c".into());
-        assert_eq!(step(&view), Step::Wait);
-        view.behind.insert(9, 101);
-        assert_eq!(step(&view), Step::Wait);
-        view.behind.insert(9, 100);
-        assert_eq!(step(&view), Step::SetVoters([1, 2, 9].into()));
+        assert_eq!(next_step(&view), MembershipStep::Wait);
+        view.learner_lag.insert(9, 101);
+        assert_eq!(next_step(&view), MembershipStep::Wait);
+        view.learner_lag.insert(9, 100);
+        assert_eq!(
+            next_step(&view),
+            MembershipStep::SetVoters([1, 2, 9].into())
+        );
         // The node lost its disk again before it became a voter.
-        view.heard[1].raft_id = 10;
-        assert_eq!(step(&view), Step::RemoveLearner(9));
+        view.live_nodes[1].raft_id = 10;
+        assert_eq!(next_step(&view), MembershipStep::RemoveLearner(9));
     }
 
     #[test]
-    fn nothing_is_changed_before_the_last_change_is_done() {
+    fn pending_membership_change_blocks_next_one() {
         let mut view = view();
         view.removed.insert("b".into());
         view.is_committed = false;
-        assert_eq!(step(&view), Step::Wait);
+        assert_eq!(next_step(&view), MembershipStep::Wait);
         view.is_committed = true;
         view.is_joint = true;
-        assert_eq!(step(&view), Step::SetVoters([1, 2, 3].into()));
+        assert_eq!(
+            next_step(&view),
+            MembershipStep::SetVoters([1, 2, 3].into())
+        );
     }
 
     #[test]
-    fn who_was_removed_goes_and_the_leader_goes_last() {
+    fn removed_members_leave_with_leader_last() {
         let mut view = view();
         view.removed = ["a", "b"].map(str::to_string).into();
-        assert_eq!(step(&view), Step::SetVoters([1, 3].into()));
+        assert_eq!(next_step(&view), MembershipStep::SetVoters([1, 3].into()));
         view.voters = [1, 3].into();
-        assert_eq!(step(&view), Step::RemoveLearner(2));
+        assert_eq!(next_step(&view), MembershipStep::RemoveLearner(2));
         view.nodes.remove(&2);
-        view.heard.retain(|heard| heard.address != "b");
-        assert_eq!(step(&view), Step::HandOver);
+        view.live_nodes.retain(|candidate| candidate.address != "b");
+        assert_eq!(next_step(&view), MembershipStep::HandOver);
         view.leader = 3;
-        assert_eq!(step(&view), Step::SetVoters([3].into()));
+        assert_eq!(next_step(&view), MembershipStep::SetVoters([3].into()));
     }
 
     #[test]
-    fn a_member_stays_who_it_is_when_its_address_changes() {
+    fn moved_member_keeps_raft_id() {
         let mut view = view();
-        view.heard[1].address = "d".into();
-        assert_eq!(step(&view), Step::Wait, "it may be a copy");
+        view.live_nodes[1].address = "d".into();
+        assert_eq!(next_step(&view), MembershipStep::Wait, "it may be a copy");
         view.allowed.insert("d".into());
         view.removed.insert("c".into());
-        let follow = |raft_id| Step::SetAddress {
+        let set_address = |raft_id| MembershipStep::SetAddress {
             raft_id,
             address: "d".into(),
         };
-        assert_eq!(step(&view), follow(3));
+        assert_eq!(next_step(&view), set_address(3));
         // The leader itself has moved.
         view.leader = 3;
-        assert_eq!(step(&view), follow(3));
+        assert_eq!(next_step(&view), set_address(3));
         view.nodes.insert(3, "d".into());
-        assert_eq!(step(&view), Step::Wait);
+        assert_eq!(next_step(&view), MembershipStep::Wait);
     }
 
     #[test]
-    fn strangers_stay_outside() {
+    fn unlisted_nodes_are_not_added() {
         let mut view = view();
-        view.heard.push(heard(7, "x"));
-        assert_eq!(step(&view), Step::Wait);
+        view.live_nodes.push(candidate(7, "x"));
+        assert_eq!(next_step(&view), MembershipStep::Wait);
         view.allowed.insert("x".into());
-        view.heard[2].is_begun = false;
-        assert_eq!(step(&view), Step::Wait);
-        view.heard[2].is_begun = true;
+        view.live_nodes[2].has_started_raft = false;
+        assert_eq!(next_step(&view), MembershipStep::Wait);
+        view.live_nodes[2].has_started_raft = true;
         assert_eq!(
-            step(&view),
-            Step::AddLearner {
+            next_step(&view),
+            MembershipStep::AddLearner {
                 raft_id: 7,
                 address: "x".into()
             }
@@ -273,13 +292,17 @@ mod tests {
     }
 
     #[test]
-    fn a_founder_that_never_ran_is_no_voter() {
+    fn absent_founder_is_removed_from_voters() {
         let mut view = view();
-        view.heard.pop();
-        assert_eq!(step(&view), Step::Wait);
+        view.live_nodes.pop();
+        assert_eq!(next_step(&view), MembershipStep::Wait);
         view.may_drop_founders = true;
-        assert_eq!(step(&view), Step::SetVoters([1, 2].into()));
-        view.heard.clear();
-        assert_eq!(step(&view), Step::Wait, "a majority must remain");
+        assert_eq!(next_step(&view), MembershipStep::SetVoters([1, 2].into()));
+        view.live_nodes.clear();
+        assert_eq!(
+            next_step(&view),
+            MembershipStep::Wait,
+            "a majority must remain"
+        );
     }
 }

@@ -9,21 +9,21 @@ use openraft::{EntryPayload, RaftSnapshotBuilder, SnapshotMeta, StoredMembership
 use parking_lot::Mutex;
 
 use super::*;
-use crate::raft::disk::{MemoryDisk, Record};
-use crate::raft::types::{Outcome, RaftNode};
+use crate::raft::disk::{KeyValue, MemoryDisk};
+use crate::raft::types::{ProposalOutcome, RaftNode};
 
 /// An in-memory state machine with only what the tests check.
 #[derive(Debug, Default, Clone)]
-struct Machine {
+struct MemoryStateMachine {
     applied: Option<LogId<u64>>,
     membership: StoredMembership<u64, RaftNode>,
     snapshot: Arc<Mutex<Option<SnapshotMeta<u64, RaftNode>>>>,
-    built: Arc<AtomicU64>,
+    snapshot_count: Arc<AtomicU64>,
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Machine {
+impl RaftSnapshotBuilder<TypeConfig> for MemoryStateMachine {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>> {
-        let number = self.built.fetch_add(1, Ordering::Relaxed);
+        let number = self.snapshot_count.fetch_add(1, Ordering::Relaxed);
         let meta = SnapshotMeta {
             last_log_id: self.applied,
             last_membership: self.membership.clone(),
@@ -37,7 +37,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
     }
 }
 
-impl RaftStateMachine<TypeConfig> for Machine {
+impl RaftStateMachine<TypeConfig> for MemoryStateMachine {
     type SnapshotBuilder = Self;
 
     async fn applied_state(
@@ -46,7 +46,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         Ok((self.applied, self.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Outcome>>
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<ProposalOutcome>>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -57,7 +57,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             if let EntryPayload::Membership(membership) = entry.payload {
                 self.membership = StoredMembership::new(self.applied, membership);
             }
-            outcomes.push(Outcome::default());
+            outcomes.push(ProposalOutcome::default());
         }
         Ok(outcomes)
     }
@@ -93,21 +93,21 @@ fn store(disk: Arc<dyn RaftDisk>) -> LogStore {
     LogStore::new(disk, watch::Sender::new(None))
 }
 
-struct InMemory;
+struct MemoryStoreBuilder;
 
-impl StoreBuilder<TypeConfig, LogStore, Machine> for InMemory {
-    async fn build(&self) -> Result<((), LogStore, Machine)> {
+impl StoreBuilder<TypeConfig, LogStore, MemoryStateMachine> for MemoryStoreBuilder {
+    async fn build(&self) -> Result<((), LogStore, MemoryStateMachine)> {
         Ok((
             (),
             store(Arc::new(MemoryDisk::default())),
-            Machine::default(),
+            MemoryStateMachine::default(),
         ))
     }
 }
 
 #[test]
-fn rafts_own_tests_pass_in_memory() {
-    Suite::test_all(InMemory).unwrap();
+fn openraft_suite_passes_in_memory() {
+    Suite::test_all(MemoryStoreBuilder).unwrap();
 }
 
 #[cfg(feature = "rocks")]
@@ -115,32 +115,38 @@ mod rocks {
     use super::*;
     use crate::raft::disk::RocksDisk;
 
-    struct OnDisk;
+    struct RocksStoreBuilder;
 
-    impl StoreBuilder<TypeConfig, LogStore, Machine, tempfile::TempDir> for OnDisk {
-        async fn build(&self) -> Result<(tempfile::TempDir, LogStore, Machine)> {
+    impl StoreBuilder<TypeConfig, LogStore, MemoryStateMachine, tempfile::TempDir>
+        for RocksStoreBuilder
+    {
+        async fn build(&self) -> Result<(tempfile::TempDir, LogStore, MemoryStateMachine)> {
             let directory = tempfile::tempdir().map_err(read_error)?;
             let disk = RocksDisk::open(directory.path()).map_err(read_error)?;
-            Ok((directory, store(Arc::new(disk)), Machine::default()))
+            Ok((
+                directory,
+                store(Arc::new(disk)),
+                MemoryStateMachine::default(),
+            ))
         }
     }
 
     #[test]
-    fn rafts_own_tests_pass_on_disk() {
-        Suite::test_all(OnDisk).unwrap();
+    fn openraft_suite_passes_on_disk() {
+        Suite::test_all(RocksStoreBuilder).unwrap();
     }
 }
 
 /// A disk whose writes can be made to fail.
 #[derive(Default)]
-struct Failing {
+struct FailingDisk {
     disk: MemoryDisk,
-    fails: AtomicBool,
+    should_fail: AtomicBool,
 }
 
-impl RaftDisk for Failing {
-    fn write(&self, batch: Batch) -> std::result::Result<(), String> {
-        match self.fails.load(Ordering::Relaxed) {
+impl RaftDisk for FailingDisk {
+    fn write(&self, batch: DiskBatch) -> std::result::Result<(), String> {
+        match self.should_fail.load(Ordering::Relaxed) {
             true => Err("no space left".into()),
             false => self.disk.write(batch),
         }
@@ -150,33 +156,33 @@ impl RaftDisk for Failing {
         self.disk.get(key)
     }
 
-    fn scan(&self, from: &[u8], to: &[u8]) -> std::result::Result<Vec<Record>, String> {
+    fn scan(&self, from: &[u8], to: &[u8]) -> std::result::Result<Vec<KeyValue>, String> {
         self.disk.scan(from, to)
     }
 
-    fn last(&self, from: &[u8], to: &[u8]) -> std::result::Result<Option<Record>, String> {
+    fn last(&self, from: &[u8], to: &[u8]) -> std::result::Result<Option<KeyValue>, String> {
         self.disk.last(from, to)
     }
 }
 
 #[tokio::test]
-async fn after_a_failed_write_nothing_is_written_any_more() {
-    let disk = Arc::new(Failing::default());
+async fn failed_write_poisons_store() {
+    let disk = Arc::new(FailingDisk::default());
     let fatal = watch::Sender::new(None);
     let mut store = LogStore::new(disk.clone(), fatal.clone());
-    assert!(!store.has_begun().unwrap());
+    assert!(!store.is_initialized().unwrap());
     store.save_vote(&Vote::new(1, 1)).await.unwrap();
-    assert!(store.has_begun().unwrap());
-    disk.fails.store(true, Ordering::Relaxed);
+    assert!(store.is_initialized().unwrap());
+    disk.should_fail.store(true, Ordering::Relaxed);
     assert!(store.save_vote(&Vote::new(2, 1)).await.is_err());
     assert!(
         fatal
             .borrow()
             .as_ref()
-            .is_some_and(|told| told.contains("no space left"))
+            .is_some_and(|message| message.contains("no space left"))
     );
     // The disk works again, but its content is unknown.
-    disk.fails.store(false, Ordering::Relaxed);
+    disk.should_fail.store(false, Ordering::Relaxed);
     assert!(store.save_vote(&Vote::new(3, 1)).await.is_err());
     assert_eq!(store.read_vote().await.unwrap(), Some(Vote::new(1, 1)));
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::super::{Machine, Told};
-use crate::common::points::{Place, Written};
+use super::super::{History, Machine};
+use crate::common::points::{PointKey, VersionedValue};
 
 /// A difference between the nodes, if there is one.
 pub fn difference(machines: &[Machine]) -> Option<String> {
@@ -16,14 +16,17 @@ pub fn difference(machines: &[Machine]) -> Option<String> {
     }
     for (origin, peer) in machines
         .iter()
-        .flat_map(|one| machines.iter().map(move |two| (one, two)))
+        .flat_map(|origin| machines.iter().map(move |peer| (origin, peer)))
     {
-        let (last, log) = (origin.model.disk.lock().last, origin.model.log_id());
-        let has = peer.model.watermark(log);
-        if origin.model.node_id != peer.model.node_id && has < last {
-            let (of, node) = (origin.model.node_id, peer.model.node_id);
+        let (last, wal_id) = (
+            origin.model.disk.lock().last_position,
+            origin.model.wal_id(),
+        );
+        let watermark = peer.model.watermark(wal_id);
+        if origin.model.node_id != peer.model.node_id && watermark < last {
+            let (origin_id, node) = (origin.model.node_id, peer.model.node_id);
             return Some(format!(
-                "node {node} has {has} of {last} entries of node {of}"
+                "node {node} has {watermark} of {last} entries of node {origin_id}"
             ));
         }
     }
@@ -32,44 +35,46 @@ pub fn difference(machines: &[Machine]) -> Option<String> {
     for machine in &machines[1..] {
         let other = values(machine);
         if other != first {
-            let differ = first
+            let differing = first
                 .iter()
-                .filter(|(place, written)| other.get(place) != Some(written));
-            let (node, differ) = (machine.model.node_id, differ.count());
-            return Some(format!("{differ} values of node 1 differ on node {node}"));
+                .filter(|(key, value)| other.get(key) != Some(value));
+            let (node, differing_count) = (machine.model.node_id, differing.count());
+            return Some(format!(
+                "{differing_count} values of node 1 differ on node {node}"
+            ));
         }
     }
     None
 }
 
 /// Fails if all nodes lack a value, or show a deleted one.
-pub fn check(machines: &[Machine], told: &Told) {
-    let deletes = told.witness.deletes.lock();
-    let mut best: BTreeMap<Place, Written> = BTreeMap::new();
-    let written = told.written.lock();
-    let alive = written.iter().filter(|one| {
+pub fn check(machines: &[Machine], history: &History) {
+    let deletes = history.observer.deletes.lock();
+    let mut winners: BTreeMap<PointKey, VersionedValue> = BTreeMap::new();
+    let writes = history.writes.lock();
+    let surviving = writes.iter().filter(|write| {
         let mut deletes = deletes.iter();
-        !deletes.any(|delete| delete.hides(one.place, one.written))
+        !deletes.any(|delete| delete.hides(write.key, write.value))
     });
-    let alive: Vec<_> = alive.collect();
-    for one in alive.iter().filter(|one| !one.may_be_lost) {
-        let held = best.entry(one.place).or_insert(one.written);
-        *held = (*held).max(one.written);
+    let surviving: Vec<_> = surviving.collect();
+    for write in surviving.iter().filter(|write| !write.may_be_lost) {
+        let winner = winners.entry(write.key).or_insert(write.value);
+        *winner = (*winner).max(write.value);
     }
     let disk = machines[0].model.disk.lock();
-    for (place, written) in &best {
-        let found = disk.points.values.get(place);
+    for (key, expected) in &winners {
+        let actual = disk.points.values.get(key);
         assert!(
-            found.is_some_and(|found| found >= written),
-            "{place:?} has {found:?} and not {written:?}"
+            actual.is_some_and(|actual| actual >= expected),
+            "{key:?} has {actual:?} and not {expected:?}"
         );
     }
-    for (place, found) in &disk.points.values {
-        let mut alive = alive.iter();
-        let is_known = alive.any(|one| one.place == *place && one.written == *found);
+    for (key, actual) in &disk.points.values {
+        let mut surviving = surviving.iter();
+        let was_written = surviving.any(|write| write.key == *key && write.value == *actual);
         assert!(
-            is_known,
-            "nobody has written {found:?} to {place:?}, or it was deleted"
+            was_written,
+            "nobody has written {actual:?} to {key:?}, or it was deleted"
         );
     }
 }

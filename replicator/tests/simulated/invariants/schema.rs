@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::super::{Machine, Told};
+use super::super::{History, Machine};
 
 /// Checks that no two nodes have changes in different orders.
 pub fn check_order(machines: &[Machine]) {
@@ -10,19 +10,27 @@ pub fn check_order(machines: &[Machine]) {
     let changes: Vec<Vec<String>> = changes.collect();
     let longest = changes.iter().max_by_key(|changes| changes.len());
     let longest = longest.unwrap();
-    for (at, own) in changes.iter().enumerate() {
-        assert_eq!(own[..], longest[..own.len()], "node {}", at + 1);
+    for (index, node_changes) in changes.iter().enumerate() {
+        assert_eq!(
+            node_changes[..],
+            longest[..node_changes.len()],
+            "node {}",
+            index + 1
+        );
     }
 }
 
 /// A difference between the nodes, if there is one.
-pub fn difference(machines: &[Machine], told: &Told) -> Option<String> {
+pub fn difference(machines: &[Machine], history: &History) -> Option<String> {
     let changes = machines.iter().map(|machine| machine.model.changes());
     let changes: Vec<Vec<String>> = changes.collect();
-    let made: BTreeSet<&String> = changes[0].iter().collect();
-    assert_eq!(made.len(), changes[0].len(), "each change once");
-    let told = told.changes.lock();
-    let lost: Vec<&String> = told.iter().filter(|name| !made.contains(name)).collect();
+    let applied: BTreeSet<&String> = changes[0].iter().collect();
+    assert_eq!(applied.len(), changes[0].len(), "each change once");
+    let acknowledged = history.changes.lock();
+    let lost: Vec<&String> = acknowledged
+        .iter()
+        .filter(|name| !applied.contains(name))
+        .collect();
     let is_equal = changes.iter().all(|other| *other == changes[0]);
     (!is_equal || !lost.is_empty()).then(|| {
         let counts: Vec<usize> = changes.iter().map(Vec::len).collect();

@@ -128,7 +128,7 @@ impl Write {
 
 impl Delete {
     pub fn matches(&self, key: &ValueKey) -> bool {
-        let allows = |wanted: &Option<String>, value| wanted.as_ref().is_none_or(|w| w == value);
+        let allows = |filter: &Option<String>, value| filter.as_ref().is_none_or(|w| w == value);
         self.database == key.database
             && allows(&self.measurement, &key.series.measurement)
             && allows(&self.host, &key.series.host)

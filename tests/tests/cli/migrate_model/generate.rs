@@ -1,6 +1,6 @@
 //! Random changes. There are few names and times, so that the changes on both servers meet often.
 
-use process_tests::random::Random;
+use process_tests::random::SplitMixRng;
 use serde_json::{Value, json};
 
 use crate::migrate_model::change::{
@@ -25,7 +25,7 @@ const DURATIONS: [u64; 4] = [0, 700_000, 800_000, 900_000];
 
 #[derive(Debug)]
 pub struct Generator {
-    pub random: Random,
+    pub random: SplitMixRng,
     /// Makes values and passwords unique, so that each one names the change that it stems from.
     serial: u32,
 }
@@ -33,7 +33,7 @@ pub struct Generator {
 impl Generator {
     pub fn new(seed: u64) -> Self {
         Self {
-            random: Random::new(seed),
+            random: SplitMixRng::new(seed),
             serial: 0,
         }
     }
@@ -119,8 +119,8 @@ impl Generator {
     }
 
     fn delete(&mut self, database: &str) -> Delete {
-        let (one, other) = (self.pick(&TIMES), self.pick(&TIMES));
-        let time = MONDAY + one.min(other)..MONDAY + one.max(other) + 1;
+        let (first, second) = (self.pick(&TIMES), self.pick(&TIMES));
+        let time = MONDAY + first.min(second)..MONDAY + first.max(second) + 1;
         Delete {
             database: database.to_string(),
             measurement: (!self.one_in(5)).then(|| self.pick(&MEASUREMENTS).to_string()),

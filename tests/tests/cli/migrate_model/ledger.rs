@@ -32,7 +32,7 @@ struct Database {
 #[derive(Debug, Clone)]
 struct User {
     password: String,
-    shown: state::User,
+    visible: state::User,
 }
 
 impl Ledger {
@@ -81,7 +81,7 @@ impl Ledger {
         self.databases.remove(name);
         self.values.retain(|key, _| key.database != name);
         for user in self.users.values_mut() {
-            user.shown.grants.remove(name);
+            user.visible.grants.remove(name);
         }
     }
 
@@ -112,23 +112,23 @@ impl Ledger {
     fn change_user(&mut self, name: &str, change: &UserChange) {
         match (change, self.users.get_mut(name)) {
             (UserChange::Create { password, admin }, _) => {
-                let shown = state::User {
+                let visible = state::User {
                     admin: *admin,
                     ..Default::default()
                 };
                 let password = password.clone();
-                (self.users).insert(name.to_string(), User { password, shown });
+                (self.users).insert(name.to_string(), User { password, visible });
             }
             (UserChange::Drop, _) | (_, None) => drop(self.users.remove(name)),
             (UserChange::SetPassword(password), Some(user)) => user.password.clone_from(password),
-            (UserChange::SetAdmin(admin), Some(user)) => user.shown.admin = *admin,
+            (UserChange::SetAdmin(admin), Some(user)) => user.visible.admin = *admin,
             (
                 UserChange::Grant {
                     database,
                     privilege,
                 },
                 Some(user),
-            ) => drop(user.shown.grants.insert(database.clone(), *privilege)),
+            ) => drop(user.visible.grants.insert(database.clone(), *privilege)),
             (
                 UserChange::Revoke {
                     database,
@@ -136,7 +136,7 @@ impl Ledger {
                 },
                 Some(user),
             ) => {
-                let grants = &mut user.shown.grants;
+                let grants = &mut user.visible.grants;
                 *grants.entry(database.clone()).or_default() &= !privilege;
                 grants.retain(|_, privilege| *privilege != 0);
             }
@@ -163,14 +163,14 @@ impl Ledger {
     fn expected_schema(&self, actual: &Schema) -> Schema {
         let mut expected = Schema::default();
         for (name, database) in &self.databases {
-            let shown = actual.databases.get(name);
-            if database.is_required || shown.is_some() {
-                let database = database.expected(&shown.cloned().unwrap_or_default());
+            let actual_database = actual.databases.get(name);
+            if database.is_required || actual_database.is_some() {
+                let database = database.expected(&actual_database.cloned().unwrap_or_default());
                 expected.databases.insert(name.clone(), database);
             }
         }
         for (name, user) in &self.users {
-            let mut user = user.shown.clone();
+            let mut user = user.visible.clone();
             (user.grants).retain(|database, _| expected.databases.contains_key(database));
             expected.users.insert(name.clone(), user);
         }

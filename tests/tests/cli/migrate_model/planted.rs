@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 
 use flate2::read::MultiGzDecoder;
 use process_tests::InfluxDb;
-use process_tests::node::files_below;
+use process_tests::node::find_files;
 use serde_json::{Value, json};
 
 use crate::migrate_model::change::{AUTOGEN, Change, Delete, Point, Series, Write};
 use crate::migrate_model::generate::{DAY, FIELDS, Generator, MONDAY};
-use crate::migrate_model::session::{Outcome, Session, text};
+use crate::migrate_model::session::{CommandOutcome, Session, text};
 use crate::migrate_model::target::{ADMIN, Target};
 
 const WEEK: i64 = 7 * DAY;
@@ -40,16 +40,16 @@ enum Extent {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Action {
+enum FaultAction {
     ChangeValue,
     Add(Extent),
     Remove(Extent),
 }
 
 /// The faults in the data, with the words by which `verify` reports them.
-const KINDS: [(Side, Action, &str); 11] = {
-    use Action::{Add, ChangeValue, Remove};
+const FAULT_KINDS: [(Side, FaultAction, &str); 11] = {
     use Extent::{Point, Series, Shard};
+    use FaultAction::{Add, ChangeValue, Remove};
     [
         (Side::New, ChangeValue, "changed on the node by a client"),
         (Side::New, Remove(Point), "deleted on the node by a client"),
@@ -72,7 +72,7 @@ struct Fault {
     change: String,
     /// The start of each line about it: the shard, and the series and field if it has only one.
     subject: String,
-    words: &'static str,
+    expected_phrase: &'static str,
 }
 
 struct Round {
@@ -93,10 +93,10 @@ pub fn run(seed: u64) {
         target: Target::start(1, false),
         failures: Vec::new(),
     };
-    let contents: Vec<Write> = (0..KINDS.len())
-        .map(|index| round.fill(old, &format!("fault{index}")))
+    let contents: Vec<Write> = (0..FAULT_KINDS.len())
+        .map(|index| round.populate(old, &format!("fault{index}")))
         .collect();
-    round.fill(old, INTACT);
+    round.populate(old, INTACT);
     let backups = tempfile::tempdir().unwrap();
     let [before, after] = ["before", "after"].map(|name| backups.path().join(name));
     influxdb.back_up(&before, None);
@@ -108,7 +108,7 @@ pub fn run(seed: u64) {
     }
     round.remove_archive(&before);
 
-    let faults: Vec<Fault> = (KINDS.into_iter().zip(&contents))
+    let faults: Vec<Fault> = (FAULT_KINDS.into_iter().zip(&contents))
         .map(|(kind, content)| round.plant(old, kind, content))
         .collect();
     let intact_shard = shard_id(old, INTACT, round.generator.random.below(SHARDS));
@@ -122,15 +122,15 @@ pub fn run(seed: u64) {
 }
 
 impl Round {
-    fn migrate(&self, verb: &str, source: &str, database: Option<&str>) -> Outcome {
+    fn migrate(&self, verb: &str, source: &str, database: Option<&str>) -> CommandOutcome {
         let arguments = ["migrate", verb, "--from", source];
         let mut command = self.target.command(0, &arguments, "--to");
         command.args(database.iter().flat_map(|name| ["--db", name]));
-        Outcome::from_run(&mut command)
+        CommandOutcome::from_run(&mut command)
     }
 
     /// Creates a database, and returns its points.
-    fn fill(&mut self, old: Session, database: &str) -> Write {
+    fn populate(&mut self, old: Session, database: &str) -> Write {
         let mut points = Vec::new();
         for shard in 0..SHARDS as i64 {
             for host in HOSTS {
@@ -161,21 +161,23 @@ impl Round {
     fn plant(
         &mut self,
         old: Session,
-        (side, action, words): (Side, Action, &'static str),
+        (side, action, expected_phrase): (Side, FaultAction, &'static str),
         content: &Write,
     ) -> Fault {
         let mut point = self.generator.pick(&content.points);
         let (field, mut value) = self.generator.pick(&point.fields);
         match action {
-            Action::ChangeValue => value = nearest_other(&value),
-            Action::Add(Extent::Point) => point.time += 1,
-            Action::Add(Extent::Series) => point.series.host = "added".to_string(),
-            Action::Add(Extent::Shard) => point.time += SHARDS as i64 * WEEK,
-            Action::Remove(_) => {}
+            FaultAction::ChangeValue => value = minimally_changed(&value),
+            FaultAction::Add(Extent::Point) => point.time += 1,
+            FaultAction::Add(Extent::Series) => point.series.host = "added".to_string(),
+            FaultAction::Add(Extent::Shard) => point.time += SHARDS as i64 * WEEK,
+            FaultAction::Remove(_) => {}
         }
         point.fields = vec![(field.clone(), value)];
         let change = match action {
-            Action::Remove(extent) => Change::Delete(removal(&content.database, &point, extent)),
+            FaultAction::Remove(extent) => {
+                Change::Delete(removal(&content.database, &point, extent))
+            }
             _ => Change::Write(Write {
                 points: vec![point.clone()],
                 ..content.clone()
@@ -188,15 +190,15 @@ impl Round {
         }
         let shard = shard_id(old, &content.database, week);
         let subject = match action {
-            Action::Remove(Extent::Shard) => format!("shard {shard}: "),
-            Action::Remove(_) => format!("shard {shard}: {} ", point.series),
+            FaultAction::Remove(Extent::Shard) => format!("shard {shard}: "),
+            FaultAction::Remove(_) => format!("shard {shard}: {} ", point.series),
             _ => format!("shard {shard}: {} {field} ", point.series),
         };
         Fault {
             database: content.database.clone(),
             change: format!("{side:?}: {change}"),
             subject,
-            words,
+            expected_phrase,
         }
     }
 
@@ -207,16 +209,24 @@ impl Round {
             let lines = outcome.text.lines();
             let mut findings = lines.filter(|line| line.contains(" cpu,host=")).peekable();
             let is_named = findings.peek().is_some()
-                && findings.all(|line| line.contains(&fault.subject) && line.contains(fault.words));
+                && findings.all(|line| {
+                    line.contains(&fault.subject) && line.contains(fault.expected_phrase)
+                });
             let description = format!(
                 "{} (in {}, from {source}; expected `{}… {}`)",
-                fault.change, fault.database, fault.subject, fault.words
+                fault.change, fault.database, fault.subject, fault.expected_phrase
             );
-            self.judge(&description, &outcome, 5, is_named);
+            self.check_outcome(&description, &outcome, 5, is_named);
         }
     }
 
-    fn judge(&mut self, fault: &str, outcome: &Outcome, status: i32, is_named: bool) {
+    fn check_outcome(
+        &mut self,
+        fault: &str,
+        outcome: &CommandOutcome,
+        status: i32,
+        is_named: bool,
+    ) {
         if outcome.status != Some(status) || !is_named {
             self.failures.push(format!(
                 "{fault}: exit {:?} (expected {status}), named: {is_named}\n{}",
@@ -232,18 +242,18 @@ impl Round {
         let shard = &name.split('.').nth(1).unwrap()[1..];
         let outcome = self.migrate("verify", path(archive.parent().unwrap()), None);
         let is_named = outcome.text.contains(name) || names_shard(&outcome.text, shard);
-        self.judge(&format!("{fault} {name}"), &outcome, 3, is_named);
+        self.check_outcome(&format!("{fault} {name}"), &outcome, 3, is_named);
     }
 
-    fn any_archive(&mut self, backup: &Path) -> (PathBuf, Vec<u8>) {
-        let archive = self.generator.pick(&files_below(backup, ".tar.gz"));
+    fn random_archive(&mut self, backup: &Path) -> (PathBuf, Vec<u8>) {
+        let archive = self.generator.pick(&find_files(backup, ".tar.gz"));
         let bytes = fs::read(&archive).unwrap();
         (archive, bytes)
     }
 
     fn flip_bit(&mut self, backup: &Path) {
-        let (archive, original) = self.any_archive(backup);
-        let (bit, damaged) = loop {
+        let (archive, original) = self.random_archive(backup);
+        let (bit, corrupted) = loop {
             // Headers and checksums are a small part of the file, so they get a share of their own.
             let bits = original.len() * 8;
             let bit = match self.generator.random.below(6) {
@@ -251,21 +261,21 @@ impl Round {
                 1 => bits - 1 - self.generator.random.below(16 * 8),
                 _ => self.generator.random.below(bits),
             };
-            let mut damaged = original.clone();
-            damaged[bit / 8] ^= 1 << (bit % 8);
+            let mut corrupted = original.clone();
+            corrupted[bit / 8] ^= 1 << (bit % 8);
             // Some bits change nothing, such as those of the time in the header.
-            if gunzip(&damaged) != gunzip(&original) {
-                break (bit, damaged);
+            if gunzip(&corrupted) != gunzip(&original) {
+                break (bit, corrupted);
             }
         };
-        fs::write(&archive, damaged).unwrap();
+        fs::write(&archive, corrupted).unwrap();
         let fault = format!("flipped bit {bit} in the {} bytes of", original.len());
         self.verify_archive(&fault, &archive);
         fs::write(&archive, original).unwrap();
     }
 
     fn remove_archive(&mut self, backup: &Path) {
-        let (archive, original) = self.any_archive(backup);
+        let (archive, original) = self.random_archive(backup);
         fs::remove_file(&archive).unwrap();
         self.verify_archive("removed", &archive);
         fs::write(&archive, original).unwrap();
@@ -278,7 +288,7 @@ impl Round {
         }
         let outcome = self.migrate("verify", path(directory), Some(INTACT));
         let is_named = names_shard(&outcome.text, &shard.to_string());
-        self.judge(&format!("removed shard {shard}"), &outcome, 3, is_named);
+        self.check_outcome(&format!("removed shard {shard}"), &outcome, 3, is_named);
     }
 }
 
@@ -297,7 +307,7 @@ fn removal(database: &str, point: &Point, extent: Extent) -> Delete {
 }
 
 /// The smallest change of a value.
-fn nearest_other(value: &Value) -> Value {
+fn minimally_changed(value: &Value) -> Value {
     match value {
         Value::Bool(flag) => json!(!flag),
         Value::String(string) => json!(string.replacen('s', "r", 1)),

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use process_tests::client::encode;
-use process_tests::cluster::HEAL;
+use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Client, Reply, wait};
 use serde_json::Value;
 
@@ -27,7 +27,7 @@ impl Session<'_> {
     fn post(&self, target: &str, body: &str) -> Reply {
         let Login { user, password } = self.login;
         let target = format!("{target}&u={user}&p={password}");
-        wait::until(&target, HEAL, || {
+        wait::until(&target, RECOVERY_TIMEOUT, || {
             let reply = self.client.send("POST", &target, &[], body);
             let reply = reply.unwrap_or_else(|error| panic!("{target}: {error}"));
             (reply.status != 503).then_some(reply)
@@ -47,7 +47,7 @@ impl Session<'_> {
 
     pub fn query(&self, database: &str, statement: &str) -> Vec<Value> {
         let result = self.try_query(database, statement);
-        result.unwrap_or_else(|refusal| panic!("{statement}: {refusal}"))
+        result.unwrap_or_else(|error| panic!("{statement}: {error}"))
     }
 
     /// The rows of all series of a statement that needs no database.
@@ -76,11 +76,11 @@ impl Session<'_> {
 
     pub fn apply(&self, change: &Change) {
         let result = self.try_apply(change);
-        result.unwrap_or_else(|refusal| panic!("{change}: {refusal}"));
+        result.unwrap_or_else(|error| panic!("{change}: {error}"));
     }
 
     /// Returns true if the server accepts the password, whatever privileges the user has.
-    pub fn logs_in(&self) -> bool {
+    pub fn can_log_in(&self) -> bool {
         let reply = self.post("/query?q=SHOW+DATABASES", "");
         assert!(matches!(reply.status, 200 | 401 | 403), "{}", reply.text());
         reply.status != 401
@@ -98,12 +98,12 @@ pub fn text(value: &Value) -> String {
 
 /// The exit status of a command, with its standard output and standard error.
 #[derive(Debug)]
-pub struct Outcome {
+pub struct CommandOutcome {
     pub status: Option<i32>,
     pub text: String,
 }
 
-impl Outcome {
+impl CommandOutcome {
     pub fn from_run(command: &mut Command) -> Self {
         let output = command.output().expect("the command starts");
         Self {

@@ -2,10 +2,10 @@
 
 use std::process::Command;
 
-use process_tests::cluster::HEAL;
+use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, wait};
 
-use crate::migrate_model::session::{Login, Outcome, Session};
+use crate::migrate_model::session::{CommandOutcome, Login, Session};
 use crate::migrate_model::state::Schema;
 
 pub const ADMIN: Login = Login {
@@ -53,7 +53,7 @@ impl Target {
             .collect()
     }
 
-    pub fn is_complete(&self) -> bool {
+    pub fn all_running(&self) -> bool {
         self.running().len() == self.cluster.nodes.len()
     }
 
@@ -67,7 +67,7 @@ impl Target {
     /// The schema, as soon as all running nodes agree on it.
     pub fn schema(&self) -> Schema {
         let mut schemas = Vec::new();
-        let agreed = wait::within(HEAL, || {
+        let agreed = wait::within(RECOVERY_TIMEOUT, || {
             let nodes = self.running().into_iter();
             schemas = (nodes.map(|node| Schema::try_read(self.session(node)))).collect();
             let first = schemas[0].clone().ok()?;
@@ -109,9 +109,11 @@ impl Target {
         let no_change = format!("GRANT ALL PRIVILEGES TO {}", ADMIN.user);
         for node in self.running() {
             let session = self.session(node);
-            wait::until(&no_change, HEAL, || session.try_query("", &no_change).ok());
+            wait::until(&no_change, RECOVERY_TIMEOUT, || {
+                session.try_query("", &no_change).ok()
+            });
             // Only status 503 matters, on which the session waits; the database need not exist yet.
-            let _answer = session.try_query("live", "SELECT count(i) FROM events");
+            let _response = session.try_query("live", "SELECT count(i) FROM events");
         }
     }
 
@@ -136,15 +138,15 @@ impl Target {
     }
 
     pub fn compact(&self, node: usize) {
-        Outcome::from_run(&mut self.command(node, &["compact", "--wait"], "--url"))
+        CommandOutcome::from_run(&mut self.command(node, &["compact", "--wait"], "--url"))
             .assert_success();
     }
 
     /// Waits until all nodes have the same data.
-    pub fn wait_equal(&self) {
+    pub fn wait_in_sync(&self) {
         if self.is_cluster() {
             let arguments = ["cluster", "status", "--wait-equal", "60"];
-            Outcome::from_run(&mut self.command(0, &arguments, "--url")).assert_success();
+            CommandOutcome::from_run(&mut self.command(0, &arguments, "--url")).assert_success();
         }
     }
 }

@@ -4,7 +4,7 @@ use super::*;
 
 /// The source has weekly shard groups, and `START` is a Monday.
 #[test]
-fn intervals_with_another_field_type_are_computed_in_that_type() {
+fn backfill_uses_field_type_of_each_interval() {
     let sandbox = sandbox();
     let node = sandbox.start();
     let client = node.client();
@@ -51,7 +51,7 @@ fn intervals_with_another_field_type_are_computed_in_that_type() {
 }
 
 #[test]
-fn results_from_before_a_longer_policy_are_not_replaced_by_partial_ones() {
+fn backfill_keeps_complete_results_of_partly_expired_intervals() {
     let sandbox = sandbox();
     let node = sandbox.start();
     let client = node.client();
@@ -73,7 +73,7 @@ fn results_from_before_a_longer_policy_are_not_replaced_by_partial_ones() {
     let files = sandbox.data_files(".parquet").len();
     node.client()
         .run("ALTER RETENTION POLICY raw ON d DURATION 5d");
-    wait::until("files expire", LIMIT, || {
+    wait::until("files expire", TIMEOUT, || {
         (sandbox.data_files(".parquet").len() < files).then_some(())
     });
     node.client()
@@ -85,8 +85,8 @@ fn results_from_before_a_longer_policy_are_not_replaced_by_partial_ones() {
     let partial = client.rows("d", &format!("SELECT sum(v) FROM m {grouping}"));
     assert!(!complete.contains(&partial[0]), "{partial:?}");
     client.run("BACKFILL CONTINUOUS QUERY q ON d");
-    let backfill = wait::until("it ends", LIMIT, || {
-        Some(told(client, "q")).filter(|backfill| backfill["percent"] == 100)
+    let backfill = wait::until("it ends", TIMEOUT, || {
+        Some(backfill_status(client, "q")).filter(|backfill| backfill["percent"] == 100)
     });
     assert_eq!(results(client), complete);
     assert_eq!(backfill["state"], "incomplete");
@@ -111,23 +111,23 @@ fn run_as(client: &Client, user: &str, statements: &str) -> String {
 }
 
 #[test]
-fn backfills_need_the_privileges_of_their_query() {
+fn backfill_requires_privileges_of_its_query() {
     let sandbox = sandbox().with("auth", "enabled", "true");
     let node = sandbox.start();
     let client = node.client();
-    let succeeds = |user: &str, statements: &str| {
+    let assert_succeeds = |user: &str, statements: &str| {
         let response = run_as(client, user, statements);
         assert!(!response.contains("\"error\":"), "{statements}: {response}");
     };
-    succeeds(
+    assert_succeeds(
         "root",
         "CREATE USER root WITH PASSWORD 'x' WITH ALL PRIVILEGES",
     );
-    succeeds(
+    assert_succeeds(
         "root",
         "CREATE DATABASE d; CREATE DATABASE payroll; CREATE DATABASE PAYROLL; CREATE USER guest WITH PASSWORD 'x'",
     );
-    succeeds(
+    assert_succeeds(
         "root",
         "GRANT ALL ON d TO guest; GRANT ALL ON PAYROLL TO guest",
     );
@@ -140,13 +140,13 @@ fn backfills_need_the_privileges_of_their_query() {
         ("reads", ("d", "payroll"), "READ"),
         ("writes", ("payroll", "d"), "WRITE"),
     ] {
-        succeeds("root", &create(name, "", databases));
+        assert_succeeds("root", &create(name, "", databases));
         let other = if needed == "READ" { "WRITE" } else { "READ" };
-        succeeds("root", &format!("GRANT {other} ON payroll TO guest"));
+        assert_succeeds("root", &format!("GRANT {other} ON payroll TO guest"));
         let backfill = format!("BACKFILL CONTINUOUS QUERY {name} ON d");
         // Texts that differ in case count as the same query.
-        let again = create(name, "BACKFILL", databases).replace("payroll", "PAYROLL");
-        for statement in [&backfill, &format!("KILL BACKFILL {name} ON d"), &again] {
+        let recreate = create(name, "BACKFILL", databases).replace("payroll", "PAYROLL");
+        for statement in [&backfill, &format!("KILL BACKFILL {name} ON d"), &recreate] {
             let response = run_as(client, "guest", statement);
             assert!(
                 response.contains("not authorized") && !response.contains("payroll"),
@@ -154,13 +154,13 @@ fn backfills_need_the_privileges_of_their_query() {
             );
         }
         assert!(!run_as(client, "root", "SHOW BACKFILLS").contains(name));
-        succeeds("root", "GRANT ALL ON payroll TO guest");
-        succeeds("guest", &backfill);
+        assert_succeeds("root", "GRANT ALL ON payroll TO guest");
+        assert_succeeds("guest", &backfill);
     }
 }
 
 #[test]
-fn a_backfill_that_cannot_run_fails_and_blocks_nothing() {
+fn unrunnable_backfill_fails_without_blocking_others() {
     let sandbox = sandbox().with("auth", "enabled", "true");
     let node = sandbox.start();
     let client = node.client();
@@ -168,7 +168,12 @@ fn a_backfill_that_cannot_run_fails_and_blocks_nothing() {
     root("CREATE USER root WITH PASSWORD 'x' WITH ALL PRIVILEGES");
     root("CREATE DATABASE d; CREATE RETENTION POLICY gone ON d DURATION INF REPLICATION 1");
     root("CREATE USER guest WITH PASSWORD 'x'; GRANT ALL ON d TO guest");
-    let written = client.send("POST", "/write?db=d&u=root&p=x", &[], minutes(3).as_str());
+    let written = client.send(
+        "POST",
+        "/write?db=d&u=root&p=x",
+        &[],
+        minutely_points(3).as_str(),
+    );
     assert_eq!(written.expect("a reply").status, 204);
     let create = |name: &str, into: &str, from: &str| {
         format!(
@@ -179,8 +184,8 @@ fn a_backfill_that_cannot_run_fails_and_blocks_nothing() {
     root(&create("homeless", "gone.b", "m"));
     root(&create("reader", "c", "a, m"));
     root("GRANT READ ON d TO guest; DROP RETENTION POLICY gone ON d");
-    let refused = run_as(client, "guest", &create("new", "a", "m"));
-    assert!(refused.contains("requires WRITE on d"), "{refused}");
+    let rejection = run_as(client, "guest", &create("new", "a", "m"));
+    assert!(rejection.contains("requires WRITE on d"), "{rejection}");
     for name in ["revoked", "homeless", "reader"] {
         root(&format!("BACKFILL CONTINUOUS QUERY {name} ON d"));
     }
@@ -201,7 +206,7 @@ fn a_backfill_that_cannot_run_fails_and_blocks_nothing() {
 }
 
 #[test]
-fn parentheses_and_an_offset_of_now_take_effect_in_all_steps() {
+fn parentheses_and_now_offset_apply_in_all_steps() {
     let sandbox = sandbox();
     let node = sandbox.start();
     let client = node.client();
@@ -227,14 +232,14 @@ fn parentheses_and_an_offset_of_now_take_effect_in_all_steps() {
 }
 
 #[test]
-fn concurrent_backfills_do_not_rewrite_the_other_queries() {
+fn concurrent_backfills_do_not_rewrite_other_queries() {
     const QUERIES: usize = 20;
     const TEXT_BYTES: usize = 4_000;
     let sandbox = sandbox();
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    client.write("d", &minutes(3));
+    client.write("d", &minutely_points(3));
     let padding = "x".repeat(TEXT_BYTES);
     for number in 0..QUERIES {
         client.run(&format!(

@@ -12,13 +12,13 @@ fn send(client: &Client, method: &str, target: &str, headers: &[(&str, &str)]) -
 }
 
 #[test]
-fn read_only_requests_execute_no_statement_if_one_is_a_change() {
+fn read_only_request_with_any_change_executes_nothing() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
     client.write("d", "m v=1 1");
-    let ask = |method, text: &str| {
+    let query = |method, text: &str| {
         let target = format!("/query?db=d&read_only=true&q={}", encode(text));
         send(client, method, &target, &[])
     };
@@ -35,7 +35,7 @@ fn read_only_requests_execute_no_statement_if_one_is_a_change() {
         "CREATE USER u WITH PASSWORD 'hunter2'",
     ] {
         for method in ["GET", "POST"] {
-            let reply = ask(method, &format!("SELECT v::field / 2 FROM m; {change}"));
+            let reply = query(method, &format!("SELECT v::field / 2 FROM m; {change}"));
             let text = reply.text();
             assert_eq!(reply.status, 403, "{method} {change}: {text}");
             assert!(text.contains("read-only request: statement 2"), "{text}");
@@ -45,13 +45,13 @@ fn read_only_requests_execute_no_statement_if_one_is_a_change() {
     assert_eq!(client.rows("d", "SELECT v FROM m").len(), 1);
     assert_eq!(client.rows("d", "SHOW MEASUREMENTS"), [["m"]]);
     let reads = "SELECT v FROM m; SHOW USERS; EXPLAIN ANALYZE SELECT v FROM m";
-    let reply = ask("POST", reads);
+    let reply = query("POST", reads);
     assert_eq!(reply.status, 200);
     assert!(!reply.text().contains("error"), "{}", reply.text());
 }
 
 #[test]
-fn read_only_cannot_be_misspelt_or_undone() {
+fn read_only_cannot_be_misspelt_or_overridden() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let form = [("Content-Type", "application/x-www-form-urlencoded")];
@@ -74,10 +74,10 @@ fn read_only_cannot_be_misspelt_or_undone() {
 }
 
 #[test]
-fn every_route_refuses_a_foreign_page_without_cors_headers() {
+fn every_route_rejects_foreign_origin() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let manual = std::fs::read_to_string(process_tests::beside("../docs/http.md"));
+    let manual = std::fs::read_to_string(process_tests::tests_path("../docs/http.md"));
     let manual = manual.expect("the list of routes");
     let paths = manual.lines().filter_map(|line| line.strip_prefix("## "));
     let paths: Vec<String> = paths.map(|path| path.replace("{id}", "d")).collect();
@@ -93,7 +93,7 @@ fn every_route_refuses_a_foreign_page_without_cors_headers() {
 }
 
 #[test]
-fn allowed_origins_may_be_a_list_or_a_text() {
+fn allowed_origins_accepts_list_or_string() {
     for (value, other_status) in [
         (r#"["https://foreign.example"]"#, 403),
         (r#""http://a.example, https://foreign.example""#, 403),
@@ -109,11 +109,11 @@ fn allowed_origins_may_be_a_list_or_a_text() {
         assert_eq!(reply.status, other_status, "{value}");
     }
     let invalid = Sandbox::new().with("server", "allowed_origins", r#"["foreign.example"]"#);
-    assert!(invalid.run_to_end().output.contains("is not an origin"));
+    assert!(invalid.run_until_exit().output.contains("is not an origin"));
 }
 
 #[test]
-fn with_authentication_foreign_pages_need_credentials_and_cannot_create_the_admin() {
+fn foreign_origin_needs_credentials_and_cannot_create_admin() {
     let mut sandbox = Sandbox::new().with("auth", "enabled", "true");
     let node = sandbox.start();
     let status = |client: &Client, target: &str| send(client, "POST", target, &[FOREIGN]).status;

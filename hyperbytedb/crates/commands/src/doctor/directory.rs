@@ -5,16 +5,16 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use client::output::Failed;
+use client::output::CommandError;
 use compare::dashboard::Dashboards;
-use compare::skipped::Skipped;
+use compare::skipped::SkippedInput;
 
 /// Reads a file, or the `.json` files in a directory and its subdirectories. Those that cannot be read are recorded as
 /// skipped.
 ///
 /// # Errors
 /// When `root` does not exist.
-pub fn dashboards(root: &Path) -> Result<Dashboards, Failed> {
+pub fn load_dashboards(root: &Path) -> Result<Dashboards, CommandError> {
     fs::metadata(root).map_err(|error| format!("{}: {error}", root.display()))?;
     let mut dashboards = Dashboards::default();
     // Symbolic links are followed, and may form a cycle or lead to a file twice.
@@ -25,13 +25,13 @@ pub fn dashboards(root: &Path) -> Result<Dashboards, Failed> {
             continue;
         }
         let outcome = if path.is_dir() {
-            let entries = entries(&path).map_err(Failed::from);
+            let entries = sorted_entries(&path).map_err(CommandError::from);
             entries.map(|entries| pending.extend(entries.into_iter().rev()))
         } else {
             add_file(&mut dashboards, root, &path)
         };
         if let Err(error) = outcome {
-            let skipped = Skipped::new(path.display().to_string(), "", error);
+            let skipped = SkippedInput::new(path.display().to_string(), "", error);
             dashboards.skipped.push(skipped);
         }
     }
@@ -39,7 +39,7 @@ pub fn dashboards(root: &Path) -> Result<Dashboards, Failed> {
 }
 
 /// The sorted entries of a directory, without hidden ones such as `.git`.
-fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
+fn sorted_entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
@@ -51,7 +51,7 @@ fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-fn add_file(dashboards: &mut Dashboards, root: &Path, path: &Path) -> Result<(), Failed> {
+fn add_file(dashboards: &mut Dashboards, root: &Path, path: &Path) -> Result<(), CommandError> {
     let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
     if extension == "json" || path == root {
         let folder = path.strip_prefix(root).ok().and_then(Path::parent);

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::connection::{
-    Connection, ConnectionError, Session, encode_parameter, is_access_denied,
+    Connection, ConnectionError, HttpSession, encode_parameter, is_access_denied,
 };
-use client::output::Failed;
+use client::output::CommandError;
 use compare::dashboard::Dashboards;
-use compare::skipped::Skipped;
+use compare::skipped::SkippedInput;
 use hyper::Method;
 use hyper::header::AUTHORIZATION;
 use serde_json::Value;
@@ -23,22 +23,22 @@ const PAGE_SIZE: usize = 1000;
 /// Grafana 12 answers a request for a dashboard of schema v2 with status 406 and a path that starts like this.
 const RESOURCE_API: &str = "/apis/dashboard.grafana.app/";
 
-struct Grafana {
+struct GrafanaClient {
     url: String,
-    session: Session,
+    session: HttpSession,
     headers: Vec<(String, String)>,
 }
 
 /// A response with a failure status.
 #[derive(Debug, thiserror::Error)]
 #[error("Grafana at {url} rejected the request ({status}: {message}){}", self.advice())]
-struct Rejection {
+struct GrafanaRejection {
     url: String,
     status: u16,
     message: String,
 }
 
-impl Rejection {
+impl GrafanaRejection {
     fn advice(&self) -> &'static str {
         if is_access_denied(self.status) {
             "; pass a token that can read dashboards with --grafana-token-file"
@@ -53,31 +53,36 @@ impl Rejection {
 ///
 /// # Errors
 /// When Grafana does not answer, or does not list its dashboards.
-pub fn dashboards(url: &Url, token_file: Option<&Path>) -> Result<Dashboards, Failed> {
-    let mut grafana = Grafana::connect(url, token_file)?;
+pub fn fetch_dashboards(url: &Url, token_file: Option<&Path>) -> Result<Dashboards, CommandError> {
+    let mut grafana = GrafanaClient::connect(url, token_file)?;
     let mut dashboards = Dashboards::default();
     for entry in grafana.search()? {
         let [uid, title, folder] =
             ["uid", "title", "folderTitle"].map(|key| entry[key].as_str().unwrap_or_default());
         let json = grafana.dashboard(uid)?;
-        add(&mut dashboards, title, folder, json);
+        add_or_skip(&mut dashboards, title, folder, json);
     }
     for uid in dashboards.missing_library_panels() {
         let json = grafana.get(&format!("/api/library-elements/{}", encode_parameter(&uid)))?;
-        add(&mut dashboards, &format!("library panel {uid}"), "", json);
+        add_or_skip(&mut dashboards, &format!("library panel {uid}"), "", json);
     }
     Ok(dashboards)
 }
 
-fn add(dashboards: &mut Dashboards, name: &str, folder: &str, json: Result<Vec<u8>, Rejection>) {
-    let json = json.map_err(Failed::from);
+fn add_or_skip(
+    dashboards: &mut Dashboards,
+    name: &str,
+    folder: &str,
+    json: Result<Vec<u8>, GrafanaRejection>,
+) {
+    let json = json.map_err(CommandError::from);
     if let Err(error) = json.and_then(|json| Ok(dashboards.add(folder, &json)?)) {
-        dashboards.skipped.push(Skipped::new(name, "", error));
+        dashboards.skipped.push(SkippedInput::new(name, "", error));
     }
 }
 
-impl Grafana {
-    fn connect(url: &Url, token_file: Option<&Path>) -> Result<Self, Failed> {
+impl GrafanaClient {
+    fn connect(url: &Url, token_file: Option<&Path>) -> Result<Self, CommandError> {
         let mut headers = Vec::new();
         if let Some(path) = token_file {
             let token =
@@ -87,16 +92,16 @@ impl Grafana {
                 format!("Bearer {}", token.trim()),
             ));
         }
-        let connection = Connection::to(url.as_str(), None)?;
+        let connection = Connection::from_url(url.as_str(), None)?;
         Ok(Self {
-            url: connection.name(),
+            url: connection.redacted_url(),
             session: connection.session()?,
             headers,
         })
     }
 
     /// Lists the dashboards. A search without a folder covers all folders, nested ones included.
-    fn search(&mut self) -> Result<Vec<Value>, Failed> {
+    fn search(&mut self) -> Result<Vec<Value>, CommandError> {
         let mut entries = Vec::new();
         let mut uids = HashSet::new();
         for page in 1.. {
@@ -109,19 +114,22 @@ impl Grafana {
                     self.url
                 )
             })?;
-            let before = entries.len();
+            let previous_count = entries.len();
             entries.extend(
                 hits.into_iter()
                     .filter(|hit| uids.insert(hit["uid"].to_string())),
             );
-            if entries.len() == before {
+            if entries.len() == previous_count {
                 break;
             }
         }
         Ok(entries)
     }
 
-    fn dashboard(&mut self, uid: &str) -> Result<Result<Vec<u8>, Rejection>, ConnectionError> {
+    fn dashboard(
+        &mut self,
+        uid: &str,
+    ) -> Result<Result<Vec<u8>, GrafanaRejection>, ConnectionError> {
         let response = self.get(&format!("/api/dashboards/uid/{}", encode_parameter(uid)))?;
         let message = response.as_ref().err().map_or("", |error| &error.message);
         match message
@@ -134,12 +142,16 @@ impl Grafana {
     }
 
     /// The outer error means that Grafana does not answer.
-    fn get(&mut self, path: &str) -> Result<Result<Vec<u8>, Rejection>, ConnectionError> {
-        let response =
-            self.session
-                .exchange(Method::GET, path, &self.headers, Bytes::new(), TIMEOUT)?;
+    fn get(&mut self, path: &str) -> Result<Result<Vec<u8>, GrafanaRejection>, ConnectionError> {
+        let response = self.session.send_with_headers(
+            Method::GET,
+            path,
+            &self.headers,
+            Bytes::new(),
+            TIMEOUT,
+        )?;
         let (head, body) = response.into_parts();
-        let body = self.session.read_whole(body)?;
+        let body = self.session.read_to_end(body)?;
         if head.status.is_success() {
             return Ok(Ok(body));
         }
@@ -147,7 +159,7 @@ impl Grafana {
         let message = document["message"]
             .as_str()
             .or(head.status.canonical_reason());
-        Ok(Err(Rejection {
+        Ok(Err(GrafanaRejection {
             url: self.url.clone(),
             status: head.status.as_u16(),
             message: message.unwrap_or_default().to_string(),

@@ -4,11 +4,11 @@
 //!
 //! 1. records which points of the copy may have expired in the node; these are never removed;
 //! 2. downloads the days whose points have changed or are gone, and those whose columns no longer fit the measurement's
-//!    [`Layout`], even outside of `--start` and `--end`. A download replaces the file, except for expired points;
+//!    [`ColumnLayout`], even outside of `--start` and `--end`. A download replaces the file, except for expired points;
 //! 3. rewrites the files that do not fit and that the node cannot supply;
 //! 4. fails if a file still does not fit, for instance because a type changed meanwhile.
 //!
-//! An export may be killed at any time. So a file's entry is removed from the stored [`CopyState`] before the file
+//! An export may be killed at any time. So a file's entry is removed from the stored [`ExportState`] before the file
 //! is replaced, and added again afterwards.
 
 mod day;
@@ -23,20 +23,20 @@ use std::path::Path;
 
 use bytes::Bytes;
 use chrono::{DateTime, Utc};
-use client::connection::{ConnectionError, Session, encode_parameter};
-use client::output::{Failed, Partly, bytes, count, print, warn};
+use client::connection::{ConnectionError, HttpSession, encode_parameter};
+use client::output::{CommandError, PartialFailure, format_bytes, format_count, print, warn};
 use export_formats::{ExportColumn, TimeUnit};
 use hyper::Method;
 use serde::de::DeserializeOwned;
 
 use self::day::{DayFile, FILE_NAME, directory_key};
-use self::layout::Layout;
+use self::layout::ColumnLayout;
 use self::listing::NodeListing;
-use self::merge::{Kept, keep_expired};
+use self::merge::{RetainedRows, retain_expired_points};
 use self::rewrite::{RewrittenFile, read_columns, rewrite};
-use self::state::CopyState;
-use super::{Export, LIMIT};
-use crate::store::Store;
+use self::state::ExportState;
+use super::{EXPORT_TIMEOUT, ExportCommand};
+use crate::store::FileStore;
 
 /// The number of files after which the state is written, so that an interrupted export can resume there.
 const CHECKPOINT_FILES: usize = 256;
@@ -45,11 +45,11 @@ const CHECKPOINT_FILES: usize = 256;
 type Downloads = BTreeMap<String, (DayFile, String)>;
 
 /// One run of the command.
-struct CopyUpdate<'a> {
-    export: &'a Export,
+struct ExportRun<'a> {
+    export: &'a ExportCommand,
     listing: &'a NodeListing,
-    store: Store,
-    state: CopyState,
+    store: FileStore,
+    state: ExportState,
     /// The files of the database that exist in the copy, also under its earlier names, by key.
     files: BTreeMap<String, DayFile>,
     /// The node's tags and fields, by the directory of their measurement.
@@ -57,7 +57,7 @@ struct CopyUpdate<'a> {
     /// The keys of the files that this run has written, with their sizes.
     written: BTreeMap<String, u64>,
     /// The keys of the files in which this run has kept points that the node no longer has.
-    kept: BTreeSet<String>,
+    retained: BTreeSet<String>,
     /// The keys of the files for which an error was reported.
     failed: BTreeSet<String>,
 }
@@ -66,11 +66,15 @@ struct CopyUpdate<'a> {
 ///
 /// # Errors
 /// When the node rejects a request, or the location cannot be written. If one day fails, the others are still written.
-pub fn write(export: &Export, location: &str, config: Option<&Path>) -> Result<(), Failed> {
-    let store = Store::open(location, config)?;
-    let mut state = CopyState::read(&store)?;
+pub fn write(
+    export: &ExportCommand,
+    location: &str,
+    config: Option<&Path>,
+) -> Result<(), CommandError> {
+    let store = FileStore::open(location, config)?;
+    let mut state = ExportState::read(&store)?;
     let mut session = export.connection.session()?;
-    let path = format!("{}&format=days", export.request());
+    let path = format!("{}&format=days", export.request_path());
     let listing: NodeListing = get_json(&mut session, &path)?;
     let database = &export.database;
     let created = state.databases.insert(database.clone(), listing.created);
@@ -82,54 +86,54 @@ pub fn write(export: &Export, location: &str, config: Option<&Path>) -> Result<(
     }
     state.timestamps.clone_from(&export.timestamps);
 
-    let mut update = CopyUpdate::new(export, store, state, &listing)?;
+    let mut run = ExportRun::new(export, store, state, &listing)?;
     // A dropped measurement must still be removed from the copy.
-    if listing.unknown_measurement && !update.files.values().any(|file| export.selects(file)) {
+    if listing.unknown_measurement && !run.files.values().any(|file| export.selects(file)) {
         let name = export.measurement.as_deref().unwrap_or_default();
         return Err(format!("measurement not found: {name}").into());
     }
-    let downloads = update.plan_downloads();
-    update.download_all(&mut session, downloads)?;
-    update.rewrite_misfits()?;
+    let downloads = run.plan_downloads();
+    run.download_all(&mut session, downloads)?;
+    run.rewrite_mismatched_files()?;
 
-    let files = count(update.written.len() as u64, "file");
-    let size = bytes(update.written.values().sum());
+    let files = format_count(run.written.len() as u64, "file");
+    let size = format_bytes(run.written.values().sum());
     print(&format!("{files}, {size}\n"));
-    if let Some(first) = update.kept.first() {
-        let days = count(update.kept.len() as u64, "day");
+    if let Some(first) = run.retained.first() {
+        let days = format_count(run.retained.len() as u64, "day");
         warn(&format!(
             "the export retains points of {days} that the node no longer has, because they may have expired rather than \
              been deleted; the first file is {first}"
         ));
     }
-    if update.failed.is_empty() {
+    if run.failed.is_empty() {
         return Ok(());
     }
-    let days = count(update.failed.len() as u64, "day");
-    Err(Partly(format!("{days} could not be copied")).into())
+    let days = format_count(run.failed.len() as u64, "day");
+    Err(PartialFailure(format!("{days} could not be copied")).into())
 }
 
-fn get_json<T: DeserializeOwned>(session: &mut Session, path: &str) -> Result<T, Failed> {
-    let reply = session.send(Method::GET, path, "", Bytes::new(), LIMIT)?;
-    let body = session.accepted(reply)?;
-    Ok(serde_json::from_slice(&session.read_whole(body)?)?)
+fn get_json<T: DeserializeOwned>(session: &mut HttpSession, path: &str) -> Result<T, CommandError> {
+    let response = session.send(Method::GET, path, "", Bytes::new(), EXPORT_TIMEOUT)?;
+    let body = session.check_status(response)?;
+    Ok(serde_json::from_slice(&session.read_to_end(body)?)?)
 }
 
-impl Export {
+impl ExportCommand {
     /// Returns true if the export selects the policy and measurement of a file, whatever its date.
     fn selects(&self, file: &DayFile) -> bool {
         let matches =
-            |wanted: &Option<String>, name| wanted.as_ref().is_none_or(|wanted| wanted == name);
+            |filter: &Option<String>, name| filter.as_ref().is_none_or(|filter| filter == name);
         matches(&self.retention, &file.policy) && matches(&self.measurement, &file.measurement)
     }
 
     /// Fetches the time before which points of a file's policy may have expired, in nanoseconds.
-    fn expiry_now(
+    fn fetch_expiry_cutoff(
         &self,
-        session: &mut Session,
+        session: &mut HttpSession,
         listing: &NodeListing,
         file: &DayFile,
-    ) -> Result<Option<i64>, Failed> {
+    ) -> Result<Option<i64>, CommandError> {
         // Nodes of earlier versions cannot tell.
         if listing.expired_before.is_none() {
             return Ok(None);
@@ -152,13 +156,13 @@ impl Export {
     }
 }
 
-impl<'a> CopyUpdate<'a> {
+impl<'a> ExportRun<'a> {
     fn new(
-        export: &'a Export,
-        store: Store,
-        mut state: CopyState,
+        export: &'a ExportCommand,
+        store: FileStore,
+        mut state: ExportState,
         listing: &'a NodeListing,
-    ) -> Result<Self, Failed> {
+    ) -> Result<Self, CommandError> {
         // A database keeps its creation version when it is renamed.
         let names = state.databases.iter().filter(|(name, created)| {
             **name == export.database || (**created == listing.created && **created != 0)
@@ -177,12 +181,12 @@ impl<'a> CopyUpdate<'a> {
         });
         let now_ns = Utc::now().timestamp_nanos_opt().unwrap_or(i64::MAX);
         for file in files.values() {
-            let seen = state.policies.get(&file.database);
-            let seen = seen.and_then(|policies| policies.get(&file.policy));
-            let dropped =
-                seen.and_then(|seen| listing.expired_before_drop(&file.policy, *seen, now_ns));
-            if let Some(before_ns) = listing.expired_before(&file.policy).max(dropped) {
-                state.note_expiry(file, before_ns);
+            let lifetime = state.policies.get(&file.database);
+            let lifetime = lifetime.and_then(|policies| policies.get(&file.policy));
+            let drop_cutoff = lifetime
+                .and_then(|lifetime| listing.expired_before_drop(&file.policy, *lifetime, now_ns));
+            if let Some(before_ns) = listing.expired_before(&file.policy).max(drop_cutoff) {
+                state.record_expiry(file, before_ns);
             }
         }
         for file in files.values() {
@@ -191,9 +195,13 @@ impl<'a> CopyUpdate<'a> {
         state
             .policies
             .insert(export.database.clone(), listing.policies.clone());
-        let node_columns = listing.measurements.iter().map(|listed| {
-            let directory = directory_key(&[&export.database, &listed.policy, &listed.measurement]);
-            (directory, listed.columns.clone())
+        let node_columns = listing.measurements.iter().map(|measurement| {
+            let directory = directory_key(&[
+                &export.database,
+                &measurement.policy,
+                &measurement.measurement,
+            ]);
+            (directory, measurement.columns.clone())
         });
         Ok(Self {
             export,
@@ -203,7 +211,7 @@ impl<'a> CopyUpdate<'a> {
             files,
             node_columns: node_columns.collect(),
             written: BTreeMap::new(),
-            kept: BTreeSet::new(),
+            retained: BTreeSet::new(),
             failed: BTreeSet::new(),
         })
     }
@@ -218,14 +226,14 @@ impl<'a> CopyUpdate<'a> {
             }
             if self.state.expired.contains(key) {
                 if self.state.days.remove(key).is_some() {
-                    self.kept.insert(key.clone());
+                    self.retained.insert(key.clone());
                 }
             } else if self.state.days.contains_key(key) {
                 downloads.insert(key.clone(), (file.clone(), String::new()));
             } else if is_listing_complete && self.state.expired_before(key).is_none() {
                 // The state was lost, and with it what became of these points.
-                self.state.note_expiry(file, i64::MAX);
-                self.kept.insert(key.clone());
+                self.state.record_expiry(file, i64::MAX);
+                self.retained.insert(key.clone());
             }
         }
         downloads
@@ -245,19 +253,22 @@ impl<'a> CopyUpdate<'a> {
         }
         downloads.extend(self.plan_unlisted_days(|key| listed_states.contains_key(key)));
         let unreadable = self.read_footers(|key| !downloads.contains_key(key));
-        let misfits = self.misfits().into_iter().flat_map(|(_, keys)| keys);
-        for key in misfits.chain(unreadable.into_keys()) {
+        let mismatches = self
+            .find_layout_mismatches()
+            .into_iter()
+            .flat_map(|(_, keys)| keys);
+        for key in mismatches.chain(unreadable.into_keys()) {
             let file = &self.files[&key];
-            if self.state.days.contains_key(&key) && self.is_in_node(file) {
-                let points = listed_states.get(&key).map(ToString::to_string);
-                downloads.insert(key, (file.clone(), points.unwrap_or_default()));
+            if self.state.days.contains_key(&key) && self.exists_on_node(file) {
+                let points_state = listed_states.get(&key).map(ToString::to_string);
+                downloads.insert(key, (file.clone(), points_state.unwrap_or_default()));
             }
         }
         downloads
     }
 
     /// Returns true if the node has listed the columns of a file's measurement.
-    fn is_in_node(&self, file: &DayFile) -> bool {
+    fn exists_on_node(&self, file: &DayFile) -> bool {
         self.node_columns
             .contains_key(&file.measurement_directory())
     }
@@ -268,20 +279,23 @@ impl<'a> CopyUpdate<'a> {
             "ns" => TimeUnit::Nanosecond,
             _ => TimeUnit::Microsecond,
         });
-        let others = self.node_columns.get(directory).into_iter().flatten();
-        [time].into_iter().chain(others.cloned()).collect()
+        let tags_and_fields = self.node_columns.get(directory).into_iter().flatten();
+        [time].into_iter().chain(tags_and_fields.cloned()).collect()
     }
 
     /// Reads the columns of the selected files that are not cached in the state. Returns the errors by key.
-    fn read_footers(&mut self, is_wanted: impl Fn(&str) -> bool) -> BTreeMap<String, Failed> {
+    fn read_footers(
+        &mut self,
+        is_selected: impl Fn(&str) -> bool,
+    ) -> BTreeMap<String, CommandError> {
         let mut errors = BTreeMap::new();
         for (key, file) in &self.files {
-            let is_known = self.state.columns.get(key).is_some();
-            if is_known || !self.export.selects(file) || !is_wanted(key) {
+            let is_cached = self.state.columns.get(key).is_some();
+            if is_cached || !self.export.selects(file) || !is_selected(key) {
                 continue;
             }
             let current = self.current_columns(&file.measurement_directory());
-            let columns = self.store.look(key, |directory, name| {
+            let columns = self.store.with_local_file(key, |directory, name| {
                 Ok(read_columns(&directory.join(name), &current)?)
             });
             match columns {
@@ -293,38 +307,42 @@ impl<'a> CopyUpdate<'a> {
     }
 
     /// The layouts of the selected measurements, each with the keys of the files that do not fit it.
-    fn misfits(&self) -> Vec<(Layout, Vec<String>)> {
+    fn find_layout_mismatches(&self) -> Vec<(ColumnLayout, Vec<String>)> {
         let selected = self.files.values();
         let selected = selected.filter(|file| self.export.selects(file));
         let directories: BTreeSet<_> = selected.map(DayFile::measurement_directory).collect();
-        let misfits = directories.iter().map(|directory| {
-            let files = || self.state.columns.below(directory);
+        let mismatches = directories.iter().map(|directory| {
+            let files = || self.state.columns.in_directory(directory);
             let current = self.current_columns(directory);
-            let layout = Layout::new(current, files().map(|(_, columns)| columns));
+            let layout = ColumnLayout::new(current, files().map(|(_, columns)| columns));
             let keys = files().filter(|(_, columns)| !layout.fits(columns));
             let keys = keys.map(|(key, _)| key.clone()).collect();
             (layout, keys)
         });
-        misfits.collect()
+        mismatches.collect()
     }
 
-    fn download_all(&mut self, session: &mut Session, downloads: Downloads) -> Result<(), Failed> {
+    fn download_all(
+        &mut self,
+        session: &mut HttpSession,
+        downloads: Downloads,
+    ) -> Result<(), CommandError> {
         for key in downloads.keys() {
             self.state.days.insert(key.clone(), String::new());
             self.state.columns.remove(key);
         }
         // After a rename, the points arrive under the new name before they are removed under the old one.
         let mut downloads: Vec<_> = downloads.into_iter().collect();
-        downloads.sort_by_key(|(_, (file, _))| !self.is_in_node(file));
-        for (index, (key, (file, points))) in downloads.into_iter().enumerate() {
+        downloads.sort_by_key(|(_, (file, _))| !self.exists_on_node(file));
+        for (index, (key, (file, points_state))) in downloads.into_iter().enumerate() {
             if index % CHECKPOINT_FILES == 0 {
                 self.state.write(&self.store)?;
             }
             match self.download(session, &key, file) {
-                Ok(true) => drop(self.state.days.insert(key, points)),
+                Ok(true) => drop(self.state.days.insert(key, points_state)),
                 Ok(false) => drop(self.state.days.remove(&key)),
                 Err(error) if is_unreachable(&error) => return Err(error),
-                Err(error) => self.report(key, &error),
+                Err(error) => self.report_failure(key, &error),
             }
         }
         Ok(())
@@ -334,40 +352,45 @@ impl<'a> CopyUpdate<'a> {
     /// the node has points of the day.
     fn download(
         &mut self,
-        session: &mut Session,
+        session: &mut HttpSession,
         key: &str,
         file: DayFile,
-    ) -> Result<bool, Failed> {
+    ) -> Result<bool, CommandError> {
         let current = self.current_columns(&file.measurement_directory());
-        let (mut has_points, mut kept, mut written) = (false, Kept::Nothing, None);
+        let (mut has_points, mut retained, mut written) = (false, RetainedRows::Nothing, None);
         self.store.put(key, &mut |path| {
             has_points = file.database == self.export.database
                 && file.download(session, &self.export.timestamps, path)? > 0;
             if self.files.contains_key(key) {
                 // Points may have expired since the listing, so this must follow the download.
-                if let Some(before_ns) = self.export.expiry_now(session, self.listing, &file)? {
-                    self.state.note_expiry(&file, before_ns);
+                if let Some(before_ns) =
+                    self.export
+                        .fetch_expiry_cutoff(session, self.listing, &file)?
+                {
+                    self.state.record_expiry(&file, before_ns);
                 }
                 if let Some(before_ns) = self.state.expired_before(key) {
-                    kept = self.store.look(key, |directory, name| {
+                    retained = self.store.with_local_file(key, |directory, name| {
                         let old = directory.join(name);
-                        Ok(keep_expired(&old, before_ns, path, has_points, &current)?)
+                        Ok(retain_expired_points(
+                            &old, before_ns, path, has_points, &current,
+                        )?)
                     })?;
                 }
             }
-            if has_points || kept == Kept::Some {
+            if has_points || retained == RetainedRows::Partial {
                 written = Some((path.metadata()?.len(), read_columns(path, &current)?));
             }
             Ok(written.is_some())
         })?;
-        if kept != Kept::Nothing {
-            self.kept.insert(key.to_string());
+        if retained != RetainedRows::Nothing {
+            self.retained.insert(key.to_string());
         }
         if let Some((size, columns)) = written {
             self.state.columns.insert(key, &columns);
             self.files.insert(key.to_string(), file);
             self.written.insert(key.to_string(), size);
-        } else if kept == Kept::Nothing && self.files.contains_key(key) {
+        } else if retained == RetainedRows::Nothing && self.files.contains_key(key) {
             self.store.remove(key)?;
             self.files.remove(key);
         }
@@ -375,19 +398,19 @@ impl<'a> CopyUpdate<'a> {
     }
 
     /// Rewrites the files that still do not fit, and stores the state.
-    fn rewrite_misfits(&mut self) -> Result<(), Failed> {
+    fn rewrite_mismatched_files(&mut self) -> Result<(), CommandError> {
         for (key, error) in self.read_footers(|_| true) {
-            self.report(key, &error);
+            self.report_failure(key, &error);
         }
         let mut rewrites = Vec::new();
-        let misfits = self.misfits();
-        for (layout, keys) in &misfits {
+        let mismatches = self.find_layout_mismatches();
+        for (layout, keys) in &mismatches {
             for key in keys {
-                let is_from_node = self.written.contains_key(key) && !self.kept.contains(key);
-                if is_from_node && self.is_in_node(&self.files[key]) {
+                let is_from_node = self.written.contains_key(key) && !self.retained.contains(key);
+                if is_from_node && self.exists_on_node(&self.files[key]) {
                     let error = "its schema differs from that of other days, because the measurement changed \
                                  during the export; run the command again";
-                    self.report(key.clone(), &error.into());
+                    self.report_failure(key.clone(), &error.into());
                 } else if let Some(columns) = self.state.columns.get(key) {
                     rewrites.push((key, columns.to_vec(), layout));
                     self.state.columns.remove(key);
@@ -400,7 +423,7 @@ impl<'a> CopyUpdate<'a> {
         for (key, columns, layout) in rewrites {
             if let Err(error) = self.rewrite_file(key, &columns, layout) {
                 let error = format!("its schema differs from that of other days: {error}");
-                self.report(key.clone(), &error.into());
+                self.report_failure(key.clone(), &error.into());
             }
         }
         self.state.write(&self.store)
@@ -410,11 +433,11 @@ impl<'a> CopyUpdate<'a> {
         &mut self,
         key: &str,
         columns: &[ExportColumn],
-        layout: &Layout,
-    ) -> Result<(), Failed> {
+        layout: &ColumnLayout,
+    ) -> Result<(), CommandError> {
         let (mut rewritten, mut size) = (RewrittenFile::default(), 0);
         self.store.put(key, &mut |path| {
-            rewritten = self.store.look(key, |directory, name| {
+            rewritten = self.store.with_local_file(key, |directory, name| {
                 Ok(rewrite(&directory.join(name), columns, layout, path)?)
             })?;
             size = path.metadata()?.len();
@@ -432,13 +455,13 @@ impl<'a> CopyUpdate<'a> {
         Ok(())
     }
 
-    fn report(&mut self, key: String, error: &Failed) {
+    fn report_failure(&mut self, key: String, error: &CommandError) {
         warn(&format!("{key}: {error}"));
         self.failed.insert(key);
     }
 }
 
-fn is_unreachable(error: &Failed) -> bool {
+fn is_unreachable(error: &CommandError) -> bool {
     matches!(
         error.downcast_ref(),
         Some(ConnectionError::Unreachable { .. })

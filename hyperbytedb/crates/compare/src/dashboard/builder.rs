@@ -2,19 +2,19 @@
 
 use serde_json::Value;
 
-use super::{list, text};
+use super::{array_member, string_member};
 
 /// Builds the statement of a target.
 #[must_use]
 pub fn build(target: &Value) -> Option<String> {
-    let columns: Vec<String> = list(target, "select")
+    let columns: Vec<String> = array_member(target, "select")
         .iter()
         .filter_map(|parts| {
             let parts = parts.as_array()?;
             Some(
                 parts
                     .iter()
-                    .fold(String::new(), |inner, part| render(part, &inner)),
+                    .fold(String::new(), |inner, part| render_part(part, &inner)),
             )
         })
         .filter(|column| !column.is_empty())
@@ -24,57 +24,57 @@ pub fn build(target: &Value) -> Option<String> {
         true => "mean(\"value\")".to_string(),
         false => columns.join(", "),
     };
-    let mut query = format!("SELECT {columns} FROM {} WHERE ", source(target)?);
-    let conditions: Vec<String> = list(target, "tags")
+    let mut query = format!("SELECT {columns} FROM {} WHERE ", render_source(target)?);
+    let conditions: Vec<String> = array_member(target, "tags")
         .iter()
         .enumerate()
-        .map(condition)
+        .map(render_condition)
         .collect();
     if !conditions.is_empty() {
         query.push_str(&format!("({}) AND ", conditions.join(" ")));
     }
     query.push_str("$timeFilter");
-    for (at, part) in list(target, "groupBy").iter().enumerate() {
-        query.push_str(match (at, part["type"].as_str()) {
+    for (index, part) in array_member(target, "groupBy").iter().enumerate() {
+        query.push_str(match (index, part["type"].as_str()) {
             (0, _) => " GROUP BY ",
             (_, Some("fill")) => " ",
             _ => ", ",
         });
-        query.push_str(&render(part, ""));
+        query.push_str(&render_part(part, ""));
     }
     if target["orderByTime"] == "DESC" {
         query.push_str(" ORDER BY time DESC");
     }
-    for (key, word) in [("limit", "LIMIT"), ("slimit", "SLIMIT")] {
-        let number = text(target, key);
+    for (key, keyword) in [("limit", "LIMIT"), ("slimit", "SLIMIT")] {
+        let number = string_member(target, key);
         if !number.is_empty() {
-            query.push_str(&format!(" {word} {number}"));
+            query.push_str(&format!(" {keyword} {number}"));
         }
     }
-    let zone = text(target, "tz");
+    let zone = string_member(target, "tz");
     if !zone.is_empty() {
         query.push_str(&format!(" tz('{zone}')"));
     }
     Some(query)
 }
 
-fn source(target: &Value) -> Option<String> {
-    let name = text(target, "measurement");
+fn render_source(target: &Value) -> Option<String> {
+    let name = string_member(target, "measurement");
     let is_regex = name.len() > 1 && name.starts_with('/') && name.ends_with('/');
     let name = match is_regex {
         true => name,
         false if name.is_empty() => return None,
         false => format!("\"{name}\""),
     };
-    Some(match text(target, "policy").as_str() {
+    Some(match string_member(target, "policy").as_str() {
         "" | "default" => name,
         policy => format!("\"{policy}\".{name}"),
     })
 }
 
 /// Renders one part of a column, wrapped around the output of the preceding parts.
-fn render(part: &Value, inner: &str) -> String {
-    let parameters: Vec<String> = list(part, "params")
+fn render_part(part: &Value, inner: &str) -> String {
+    let parameters: Vec<String> = array_member(part, "params")
         .iter()
         .map(|parameter| match parameter {
             Value::String(text) => text.clone(),
@@ -83,56 +83,59 @@ fn render(part: &Value, inner: &str) -> String {
         .collect();
     let first = parameters.first().map_or("", String::as_str);
     match part["type"].as_str().unwrap_or_default() {
-        "field" | "tag" => name(first),
+        "field" | "tag" => quote_name(first),
         "math" => format!("{inner} {first}"),
         "alias" => format!("{inner} AS \"{first}\""),
         function => {
-            let shown = |text: String| match (function, text.as_str()) {
+            let resolve_auto = |text: String| match (function, text.as_str()) {
                 ("time", "auto") => "$__interval".to_string(),
                 _ => text,
             };
             let inner = Some(inner.to_string()).filter(|inner| !inner.is_empty());
-            let all: Vec<String> = inner
+            let arguments: Vec<String> = inner
                 .into_iter()
-                .chain(parameters.into_iter().map(shown))
+                .chain(parameters.into_iter().map(resolve_auto))
                 .collect();
-            format!("{function}({})", all.join(", "))
+            format!("{function}({})", arguments.join(", "))
         }
     }
 }
 
 /// A quoted name, its cast outside of the quotation marks.
-fn name(text: &str) -> String {
+fn quote_name(text: &str) -> String {
     let casts = ["::tag", "::field"];
     let cast = casts
         .into_iter()
         .find_map(|cast| Some((text.strip_suffix(cast)?, cast)));
     match (text, cast) {
         ("*", _) => "*".to_string(),
-        (_, Some((bare, cast))) => format!("\"{bare}\"{cast}"),
+        (_, Some((identifier, cast))) => format!("\"{identifier}\"{cast}"),
         _ => format!("\"{text}\""),
     }
 }
 
 /// A condition on a tag, after `AND` or `OR` unless its index is 0.
-pub fn condition((at, tag): (usize, &Value)) -> String {
-    let value = text(tag, "value");
+pub fn render_condition((index, tag): (usize, &Value)) -> String {
+    let value = string_member(tag, "value");
     let is_regex = value.len() > 1 && value.starts_with('/') && value.ends_with('/');
-    let operator = match text(tag, "operator").as_str() {
+    let operator = match string_member(tag, "operator").as_str() {
         "" if is_regex => "=~".to_string(),
         "" => "=".to_string(),
         "Is" => "=".to_string(),
         "Is Not" => "!=".to_string(),
-        given => given.to_string(),
+        explicit => explicit.to_string(),
     };
     let value = match operator.as_str() {
         "=~" | "!~" | "<" | ">" | "<=" | ">=" => value,
         _ => format!("'{}'", value.replace('\\', "\\\\").replace('\'', "\\'")),
     };
-    let joined = match (at, text(tag, "condition").as_str()) {
+    let conjunction = match (index, string_member(tag, "condition").as_str()) {
         (0, _) => String::new(),
         (_, "") => "AND ".to_string(),
-        (_, word) => format!("{word} "),
+        (_, keyword) => format!("{keyword} "),
     };
-    format!("{joined}{} {operator} {value}", name(&text(tag, "key")))
+    format!(
+        "{conjunction}{} {operator} {value}",
+        quote_name(&string_member(tag, "key"))
+    )
 }

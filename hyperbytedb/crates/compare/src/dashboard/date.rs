@@ -48,20 +48,21 @@ pub fn format_date(milliseconds: i64, pattern: &str, timezone: &str) -> Option<S
     let mut output = String::new();
     let mut rest = pattern;
     while let Some(first) = rest.chars().next() {
-        if let Some((literal, after)) = rest.strip_prefix('[').and_then(|rest| rest.split_once(']'))
+        if let Some((literal, remainder)) =
+            rest.strip_prefix('[').and_then(|rest| rest.split_once(']'))
         {
             output.push_str(literal);
-            rest = after;
+            rest = remainder;
             continue;
         }
-        let after = rest.trim_start_matches(first);
-        let token = &rest[..rest.len() - after.len()];
+        let remainder = rest.trim_start_matches(first);
+        let token = &rest[..rest.len() - remainder.len()];
         match TOKENS.iter().find(|(name, _)| *name == token) {
             Some((_, format)) => output.push_str(&time.format(format).to_string()),
             None if first.is_ascii_alphabetic() && first != 'T' => return None,
             None => output.push_str(token),
         }
-        rest = after;
+        rest = remainder;
     }
     Some(output)
 }

@@ -3,7 +3,7 @@
 use influxql::parse_duration;
 
 /// Pairs of an exclusive upper bound and the interval to round to, in milliseconds.
-const ROUND: [(i64, i64); 27] = [
+const ROUNDING_STEPS: [(i64, i64); 27] = [
     (10, 1),
     (15, 10),
     (35, 20),
@@ -35,12 +35,13 @@ const ROUND: [(i64, i64); 27] = [
 
 /// The interval that divides a range in milliseconds into about `points` steps, as text and in milliseconds.
 #[must_use]
-pub fn interval(range: i64, points: i64, shortest: &str) -> (String, i64) {
+pub fn auto_interval(range: i64, points: i64, min_interval: &str) -> (String, i64) {
     let exact = range / points.max(1);
-    let round = ROUND.iter().find(|(limit, _)| exact < *limit);
-    let round = round.map_or(604_800_000, |(_, round)| *round);
-    let shortest = parse_duration(shortest.trim_start_matches(['>', '='])).unwrap_or(0) / 1_000_000;
-    let interval = round.max(shortest).max(1);
+    let rounded = ROUNDING_STEPS.iter().find(|(limit, _)| exact < *limit);
+    let rounded = rounded.map_or(604_800_000, |(_, rounded)| *rounded);
+    let min_interval =
+        parse_duration(min_interval.trim_start_matches(['>', '='])).unwrap_or(0) / 1_000_000;
+    let interval = rounded.max(min_interval).max(1);
     let units = [
         (86_400_000, "d"),
         (3_600_000, "h"),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{builder, list, text};
-use crate::skipped::Skipped;
+use super::{array_member, builder, string_member};
+use crate::skipped::SkippedInput;
 
 /// The data source type of server-side expressions, which compute on the results of other queries.
 const EXPRESSION: &str = "__expr__";
@@ -16,9 +16,9 @@ pub struct Panel {
     /// InfluxQL, before variables are interpolated.
     pub queries: Vec<String>,
     /// Queries that may go to InfluxDB but cannot be replayed.
-    pub skipped: Vec<Skipped>,
+    pub skipped: Vec<SkippedInput>,
     /// The number of queries for other kinds of data source.
-    pub unrelated: usize,
+    pub unrelated_count: usize,
     /// The minimum of `$__interval`, such as `10s`.
     pub(super) min_interval: String,
     /// The panel is shown once for each value of these variables.
@@ -31,26 +31,26 @@ pub struct Panel {
 pub struct DataSources(BTreeMap<String, String>);
 
 /// What a query is, judged by its data source and its text.
-pub enum Target {
+pub enum TargetKind {
     InfluxQl(String),
     /// The query and the reason.
     Unsupported(String, &'static str),
     /// For another kind of data source.
     Unrelated,
     /// Sends nothing to any database.
-    Inert,
+    NoQuery,
 }
 
 impl DataSources {
     pub fn declared_in(model: &Value) -> Self {
-        let typed = |items: &[Value], key: &str| -> Vec<(String, String)> {
+        let plugin_types = |items: &[Value], key: &str| -> Vec<(String, String)> {
             let sources = items.iter().filter(|item| item["type"] == "datasource");
             sources
-                .map(|item| (text(item, "name"), text(item, key)))
+                .map(|item| (string_member(item, "name"), string_member(item, key)))
                 .collect()
         };
-        let inputs = typed(list(model, "__inputs"), "pluginId");
-        let variables = typed(list(&model["templating"], "list"), "query");
+        let inputs = plugin_types(array_member(model, "__inputs"), "pluginId");
+        let variables = plugin_types(array_member(&model["templating"], "list"), "query");
         Self(inputs.into_iter().chain(variables).collect())
     }
 
@@ -78,36 +78,39 @@ impl DataSources {
     }
 
     /// Classifies a target of a panel, an annotation or a variable.
-    pub fn classify(&self, target: &Value, parent: &Value) -> Target {
+    pub fn classify(&self, target: &Value, parent: &Value) -> TargetKind {
         let plugin = self.target_plugin(target, parent);
         match plugin {
             None | Some("influxdb") => {}
-            Some(EXPRESSION | "datasource" | "grafana") => return Target::Inert,
-            Some(_) => return Target::Unrelated,
+            Some(EXPRESSION | "datasource" | "grafana") => return TargetKind::NoQuery,
+            Some(_) => return TargetKind::Unrelated,
         }
-        let (query, sql) = (text(target, "query"), text(target, "rawSql"));
+        let (query, sql) = (
+            string_member(target, "query"),
+            string_member(target, "rawSql"),
+        );
         // A target keeps the members of editors that it no longer uses.
         let is_flux = query.contains("|>") || query.trim_start().starts_with("import \"");
         let uses_builder = match target["rawQuery"].as_bool() {
             Some(is_raw) => !is_raw,
             None => !is_flux,
         };
-        if let Some(built) = builder::build(target).filter(|_| uses_builder) {
-            Target::InfluxQl(built)
+        if let Some(statement) = builder::build(target).filter(|_| uses_builder) {
+            TargetKind::InfluxQl(statement)
         } else if starts_like_influxql(&query) {
-            Target::InfluxQl(query)
+            TargetKind::InfluxQl(query)
         } else if is_flux {
-            Target::Unsupported(query, "it is Flux, which HyperbyteDB does not run")
+            TargetKind::Unsupported(query, "it is Flux, which HyperbyteDB does not run")
         } else if plugin.is_some() && !sql.is_empty() {
-            Target::Unsupported(sql, "it is SQL, which InfluxDB 1.x does not run")
+            TargetKind::Unsupported(sql, "it is SQL, which InfluxDB 1.x does not run")
         } else if query.trim().is_empty() && (plugin.is_some() || target["select"].is_array()) {
-            Target::Inert
+            TargetKind::NoQuery
         } else if plugin.is_none() && target["rawQuery"] != true {
-            Target::Unrelated
+            TargetKind::Unrelated
         } else if query.trim_start().starts_with(['$', '[']) {
-            Target::InfluxQl(query)
+            TargetKind::InfluxQl(query)
         } else {
-            Target::Unsupported(query, "it is not a SELECT or SHOW statement")
+            TargetKind::Unsupported(query, "it is not a SELECT or SHOW statement")
         }
     }
 }
@@ -123,7 +126,9 @@ fn starts_like_influxql(query: &str) -> bool {
             .split_once(end)
             .map_or("", |(_, after)| after.trim_start());
     }
-    let word = rest.split(|letter: char| !letter.is_alphabetic()).next();
+    let word = rest
+        .split(|character: char| !character.is_alphabetic())
+        .next();
     word.is_some_and(|word| {
         word.eq_ignore_ascii_case("select") || word.eq_ignore_ascii_case("show")
     })
@@ -133,17 +138,17 @@ impl Panel {
     /// `repeats` has the variables by which the enclosing rows repeat.
     pub(super) fn from_classic(model: &Value, sources: &DataSources, repeats: &[String]) -> Self {
         let reference = &model["libraryPanel"];
-        let title = Some(text(model, "title")).filter(|title| !title.is_empty());
+        let title = Some(string_member(model, "title")).filter(|title| !title.is_empty());
         let title = title.or_else(|| reference["name"].as_str().map(str::to_string));
         let repeat = model["repeat"].as_str().map(str::to_string);
         let mut panel = Self {
-            title: title.unwrap_or_else(|| format!("panel {}", text(model, "id"))),
-            min_interval: text(model, "interval"),
+            title: title.unwrap_or_else(|| format!("panel {}", string_member(model, "id"))),
+            min_interval: string_member(model, "interval"),
             repeats: repeats.iter().cloned().chain(repeat).collect(),
             library_uid: reference["uid"].as_str().map(str::to_string),
             ..Self::default()
         };
-        let targets = list(model, "targets");
+        let targets = array_member(model, "targets");
         // Grafana runs hidden queries only as the input of expressions.
         let has_expression = targets
             .iter()
@@ -159,27 +164,30 @@ impl Panel {
     /// Disabled annotations count too, since any viewer can switch them on.
     pub(super) fn from_annotation(annotation: &Value, sources: &DataSources) -> Self {
         let mut panel = Self {
-            title: format!("annotation {}", text(annotation, "name")),
+            title: format!("annotation {}", string_member(annotation, "name")),
             ..Self::default()
         };
         if annotation["builtIn"] != 1 && annotation["builtIn"] != true {
             // Older versions of Grafana keep the query in the annotation itself.
             panel.add(match sources.classify(&annotation["target"], annotation) {
-                Target::Inert | Target::Unrelated => sources.classify(annotation, annotation),
+                TargetKind::NoQuery | TargetKind::Unrelated => {
+                    sources.classify(annotation, annotation)
+                }
                 target => target,
             });
         }
         panel
     }
 
-    fn add(&mut self, target: Target) {
+    fn add(&mut self, target: TargetKind) {
         match target {
-            Target::InfluxQl(query) => self.queries.push(query),
-            Target::Unsupported(query, reason) => {
-                self.skipped.push(Skipped::new(&self.title, query, reason));
+            TargetKind::InfluxQl(query) => self.queries.push(query),
+            TargetKind::Unsupported(query, reason) => {
+                self.skipped
+                    .push(SkippedInput::new(&self.title, query, reason));
             }
-            Target::Unrelated => self.unrelated += 1,
-            Target::Inert => {}
+            TargetKind::Unrelated => self.unrelated_count += 1,
+            TargetKind::NoQuery => {}
         }
     }
 
@@ -189,12 +197,15 @@ impl Panel {
         panel.title.clone_from(&self.title);
         panel.repeats.extend(self.repeats.iter().cloned());
         // Some versions of Grafana save a copy of the queries with the reference.
-        let has_copy = !self.queries.is_empty() || !self.skipped.is_empty() || self.unrelated > 0;
+        let has_copy =
+            !self.queries.is_empty() || !self.skipped.is_empty() || self.unrelated_count > 0;
         if model.is_none() && !has_copy {
             let reason = format!(
                 "the library panel {uid} was not found; use --grafana, or export the dashboard for another instance"
             );
-            panel.skipped.push(Skipped::new(&self.title, "", reason));
+            panel
+                .skipped
+                .push(SkippedInput::new(&self.title, "", reason));
         }
         panel
     }

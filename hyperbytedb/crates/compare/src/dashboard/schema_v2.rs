@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use super::{list, text};
+use super::{array_member, string_member};
 
 /// What the rows, tabs and grid items of a layout add to the elements.
 #[derive(Default)]
@@ -23,9 +23,9 @@ pub fn to_classic(spec: &Value) -> Value {
         let repeat = |inner, variable| json!({ "repeat": variable, "panels": [inner] });
         repeats.fold(panel(&element["spec"]), repeat)
     });
-    let variables = list(spec, "variables").iter();
+    let variables = array_member(spec, "variables").iter();
     let variables = variables.chain(layout.variables.iter().copied());
-    let annotations = list(spec, "annotations").iter().map(annotation);
+    let annotations = array_member(spec, "annotations").iter().map(annotation);
     json!({
         "title": spec["title"],
         "timezone": spec["timeSettings"]["timezone"],
@@ -41,11 +41,11 @@ impl<'a> Layout<'a> {
         let spec = &node["spec"];
         let mut repeats = outer_repeats.to_vec();
         repeats.extend(spec["repeat"]["value"].as_str());
-        self.variables.extend(list(spec, "variables"));
+        self.variables.extend(array_member(spec, "variables"));
         if let Some(name) = spec["element"]["name"].as_str() {
             self.repeats.insert(name, repeats.clone());
         }
-        let children = ["items", "rows", "tabs", "elements"].map(|key| list(spec, key));
+        let children = ["items", "rows", "tabs", "elements"].map(|key| array_member(spec, key));
         for child in children.into_iter().flatten().chain(spec.get("layout")) {
             self.visit(child, &repeats);
         }
@@ -54,7 +54,7 @@ impl<'a> Layout<'a> {
 
 fn panel(spec: &Value) -> Value {
     let data = &spec["data"]["spec"];
-    let targets = list(data, "queries").iter().map(|query| {
+    let targets = array_member(data, "queries").iter().map(|query| {
         let mut target = target(&query["spec"]);
         target.insert("hide".to_string(), query["spec"]["hidden"].clone());
         Value::Object(target)
@@ -99,7 +99,7 @@ fn annotation(annotation: &Value) -> Value {
 fn variable(variable: &Value) -> Value {
     let spec = &variable["spec"];
     let mut classic = Value::Object(members(spec));
-    let kind = text(variable, "kind").to_lowercase();
+    let kind = string_member(variable, "kind").to_lowercase();
     let kind = kind.trim_end_matches("variable");
     classic["type"] = kind.into();
     match kind {

@@ -6,13 +6,13 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use super::date::format_date;
-use super::interval::interval;
+use super::interval::auto_interval;
 use super::panel::Panel;
 
 /// The number of points in a panel of typical width.
 const PANEL_POINTS: i64 = 1000;
 /// Variables can refer to each other, so a small file could otherwise expand without bound.
-const QUERY_BYTES_MAX: usize = 1 << 20;
+const MAX_QUERY_BYTES: usize = 1 << 20;
 
 /// `$name`, `[[name:format]]` and `${name.path:format}`.
 static REFERENCE: LazyLock<Regex> = LazyLock::new(|| {
@@ -35,8 +35,8 @@ pub enum InterpolationError {
     #[error("the variable ${0} has no saved value, and its options do not come from InfluxQL")]
     NoValue(String),
     #[error("the format in {0} is not supported")]
-    Format(String),
-    #[error("the query exceeds {} MiB after its variables are interpolated", QUERY_BYTES_MAX >> 20)]
+    UnsupportedFormat(String),
+    #[error("the query exceeds {} MiB after its variables are interpolated", MAX_QUERY_BYTES >> 20)]
     TooLong,
 }
 
@@ -51,13 +51,13 @@ pub(super) struct Selection {
 
 /// The values of all variables for one time range.
 #[derive(Debug, Clone)]
-pub struct Scope {
+pub struct VariableScope {
     /// A variable without a value fails only the queries that use it.
     variables: BTreeMap<String, Result<Selection, InterpolationError>>,
     /// Grafana's own variables. Those of the dashboard take precedence, which matters for `$interval`.
     built_in: BTreeMap<&'static str, Selection>,
     /// In milliseconds.
-    range: i64,
+    range_ms: i64,
     timezone: String,
 }
 
@@ -78,19 +78,23 @@ impl Selection {
         }
     }
 
-    fn join(&self, separator: &str, write: impl Fn(&str) -> String) -> String {
-        let values: Vec<String> = self.values.iter().map(|value| write(value)).collect();
+    fn join(&self, separator: &str, format_value: impl Fn(&str) -> String) -> String {
+        let values: Vec<String> = self
+            .values
+            .iter()
+            .map(|value| format_value(value))
+            .collect();
         values.join(separator)
     }
 
     fn as_regex(&self) -> String {
         let alternatives = self.join("|", |value| {
             let mut escaped = String::new();
-            for letter in value.chars() {
-                if r"\^$*+?.()|[]{}/".contains(letter) {
+            for character in value.chars() {
+                if r"\^$*+?.()|[]{}/".contains(character) {
                     escaped.push('\\');
                 }
-                escaped.push(letter);
+                escaped.push(character);
             }
             escaped
         });
@@ -128,7 +132,7 @@ fn quoted(value: &str, quote: &str, escaped_quote: &str) -> String {
     format!("{quote}{}{quote}", value.replace(quote, escaped_quote))
 }
 
-impl Scope {
+impl VariableScope {
     /// Times are in milliseconds. `filters` are conditions to add to `$timeFilter`.
     pub(super) fn new(from: i64, to: i64, timezone: &str, filters: &[String]) -> Self {
         // There is no browser whose zone could be used.
@@ -136,20 +140,23 @@ impl Scope {
             "" | "browser" | "utc" => "UTC",
             name => name,
         };
-        let range = to.saturating_sub(from);
+        let range_ms = to.saturating_sub(from);
         let mut scope = Self {
             variables: BTreeMap::new(),
             built_in: BTreeMap::new(),
-            range,
+            range_ms,
             timezone: timezone.to_string(),
         };
-        let times = format!("time >= {from}ms and time <= {to}ms");
-        scope.define("timeFilter", [&[times], filters].concat().join(" AND "));
+        let time_filter = format!("time >= {from}ms and time <= {to}ms");
+        scope.define(
+            "timeFilter",
+            [&[time_filter], filters].concat().join(" AND "),
+        );
         scope.define("__from", from);
         scope.define("__to", to);
-        scope.define("__range", format!("{}s", range / 1000));
-        scope.define("__range_s", range / 1000);
-        scope.define("__range_ms", range);
+        scope.define("__range", format!("{}s", range_ms / 1000));
+        scope.define("__range_s", range_ms / 1000);
+        scope.define("__range_ms", range_ms);
         scope.define("__timezone", timezone);
         // What the user has typed into a drop-down list.
         scope.define("__searchFilter", "");
@@ -164,7 +171,7 @@ impl Scope {
     }
 
     fn define_interval(&mut self, minimum: &str) {
-        let (text, milliseconds) = interval(self.range, PANEL_POINTS, minimum);
+        let (text, milliseconds) = auto_interval(self.range_ms, PANEL_POINTS, minimum);
         self.define("__interval", &text);
         self.define("interval", &text);
         self.define("__interval_ms", milliseconds);
@@ -176,7 +183,7 @@ impl Scope {
 
     /// The length of the time range in milliseconds.
     pub(super) fn range(&self) -> i64 {
-        self.range
+        self.range_ms
     }
 
     /// The scope of a panel's queries. A repeated panel uses the scope of its first copy.
@@ -200,9 +207,9 @@ impl Scope {
     pub fn interpolate(&self, query: &str) -> Result<String, InterpolationError> {
         let mut literals = REGEX_LITERAL.find_iter(query).peekable();
         let mut output = String::new();
-        let mut copied = 0;
+        let mut copied_len = 0;
         for reference in REFERENCE.captures_iter(query) {
-            let span = reference.get(0).map_or(0..0, |whole| whole.range());
+            let span = reference.get(0).map_or(0..0, |matched| matched.range());
             while literals
                 .next_if(|literal| literal.end() <= span.start)
                 .is_some()
@@ -210,14 +217,14 @@ impl Scope {
             let is_in_regex = literals
                 .peek()
                 .is_some_and(|literal| literal.start() < span.start);
-            output.push_str(&query[copied..span.start]);
+            output.push_str(&query[copied_len..span.start]);
             output.push_str(&self.expand(&reference, is_in_regex)?);
-            copied = span.end;
-            if output.len() > QUERY_BYTES_MAX {
+            copied_len = span.end;
+            if output.len() > MAX_QUERY_BYTES {
                 return Err(InterpolationError::TooLong);
             }
         }
-        Ok(output + &query[copied..])
+        Ok(output + &query[copied_len..])
     }
 
     fn expand(
@@ -225,15 +232,15 @@ impl Scope {
         reference: &Captures,
         is_in_regex: bool,
     ) -> Result<String, InterpolationError> {
-        let (whole, name) = (&reference[0], variable_name(reference));
+        let (matched, name) = (&reference[0], variable_name(reference));
         let selection = match (self.variables.get(name), self.built_in.get(name)) {
             (Some(Err(error)), _) => return Err(error.clone()),
             (Some(Ok(selection)), _) | (None, Some(selection)) => selection,
-            _ if name.starts_with("__") || whole.starts_with("${") => {
+            _ if name.starts_with("__") || matched.starts_with("${") => {
                 return Err(InterpolationError::Undefined(name.to_string()));
             }
             // Grafana leaves it too, and it may be plain text, as in `AS "$USD"`.
-            _ => return Ok(whole.to_string()),
+            _ => return Ok(matched.to_string()),
         };
         let format = reference.get(3).or(reference.get(5));
         selection
@@ -242,7 +249,7 @@ impl Scope {
                 is_in_regex,
                 &self.timezone,
             )
-            .ok_or_else(|| InterpolationError::Format(whole.to_string()))
+            .ok_or_else(|| InterpolationError::UnsupportedFormat(matched.to_string()))
     }
 }
 

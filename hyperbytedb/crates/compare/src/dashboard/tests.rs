@@ -1,22 +1,22 @@
 use serde_json::json;
 
-use super::interval::interval;
+use super::interval::auto_interval;
 use super::*;
 
 /// 2023-11-14T22:13:20Z
 const FROM: i64 = 1_700_000_000_000;
 
-fn read(documents: &[&str]) -> Dashboards {
-    let mut all = Dashboards::default();
+fn load_dashboards(documents: &[&str]) -> Dashboards {
+    let mut dashboards = Dashboards::default();
     for document in documents {
-        all.add("", document.as_bytes()).unwrap();
+        dashboards.add("", document.as_bytes()).unwrap();
     }
-    all
+    dashboards
 }
 
 fn panels(documents: &[&str]) -> Vec<Panel> {
-    let all = read(documents);
-    all.panels(&all.dashboards[0])
+    let dashboards = load_dashboards(documents);
+    dashboards.panels(&dashboards.dashboards[0])
 }
 
 fn queries(text: &str) -> Vec<String> {
@@ -26,15 +26,15 @@ fn queries(text: &str) -> Vec<String> {
 
 /// The queries of a dashboard as they are sent, or why they are not. Each variable's query returns `rows`.
 fn interpolated(dashboard: &Value, rows: &[&str]) -> Vec<String> {
-    let all = read(&[&dashboard.to_string()]);
-    let dashboard = &all.dashboards[0];
+    let dashboards = load_dashboards(&[&dashboard.to_string()]);
+    let dashboard = &dashboards.dashboards[0];
     let rows: Vec<String> = rows.iter().map(ToString::to_string).collect();
     let mut scope = dashboard.scope(FROM, FROM + 3_600_000);
     for variable in &dashboard.variables {
         variable.bind(&mut scope, &rows);
     }
     let mut texts = Vec::new();
-    for panel in all.panels(dashboard) {
+    for panel in dashboards.panels(dashboard) {
         let scope = scope.for_panel(&panel);
         let results = panel.queries.iter().map(|query| scope.interpolate(query));
         texts.extend(results.map(|result| result.unwrap_or_else(|error| error.to_string())));
@@ -43,7 +43,7 @@ fn interpolated(dashboard: &Value, rows: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn the_form_of_the_editor_becomes_the_statement_of_grafana() {
+fn editor_model_renders_grafana_statement() {
     let text = r#"{"dashboard": {"title": "Hosts", "panels": [
         {"type": "row", "panels": [{"title": "CPU", "datasource": {"type": "influxdb"}, "targets": [{
             "measurement": "cpu", "policy": "default", "resultFormat": "time_series", "orderByTime": "ASC",
@@ -64,7 +64,7 @@ fn the_form_of_the_editor_becomes_the_statement_of_grafana() {
 }
 
 #[test]
-fn only_influxql_that_is_shown_counts() {
+fn only_visible_influxql_targets_are_collected() {
     let text = r#"{"rows": [{"panels": [{"datasource": "telegraf", "targets": [
         {"rawQuery": true, "query": "SELECT 1 FROM a"},
         {"rawQuery": true, "query": "SELECT 2 FROM a", "hide": true},
@@ -79,7 +79,13 @@ fn only_influxql_that_is_shown_counts() {
         ]
     );
     let panels = panels(&[text]);
-    assert_eq!(panels.iter().map(|panel| panel.unrelated).sum::<usize>(), 1);
+    assert_eq!(
+        panels
+            .iter()
+            .map(|panel| panel.unrelated_count)
+            .sum::<usize>(),
+        1
+    );
     let skipped: Vec<_> = panels.iter().flat_map(|panel| &panel.skipped).collect();
     assert!(
         matches!(&skipped[..], [flux] if flux.reason.contains("Flux")),
@@ -92,7 +98,7 @@ fn only_influxql_that_is_shown_counts() {
 }
 
 #[test]
-fn references_are_interpolated_or_named() {
+fn variables_interpolate_or_report_error() {
     let variables = json!([
         { "name": "later", "type": "custom", "query": "x-$room" },
         { "name": "host", "type": "query", "query": "SHOW TAG VALUES WITH KEY = host", "multi": true,
@@ -113,7 +119,7 @@ fn references_are_interpolated_or_named() {
         { "name": "DS_PROM", "type": "datasource", "pluginId": "prometheus" },
     ]);
     let undefined = |name: &str| InterpolationError::Undefined(name.to_string()).to_string();
-    for (text, wanted) in [
+    for (text, expected) in [
         (
             "h =~ /^$host$/ ${host:pipe} ${host:singlequote}",
             r"SELECT h =~ /^(a\.1|a2)$/ a.1|a2 'a.1','a2'",
@@ -164,7 +170,7 @@ fn references_are_interpolated_or_named() {
     ] {
         let dashboard = json!({ "__inputs": inputs, "timezone": "Asia/Tokyo", "templating": { "list": variables },
             "panels": [{ "targets": [{ "query": format!("SELECT {text}") }] }] });
-        assert_eq!(interpolated(&dashboard, &["a.1", "a2", "b"]), [wanted]);
+        assert_eq!(interpolated(&dashboard, &["a.1", "a2", "b"]), [expected]);
     }
 }
 
@@ -180,7 +186,7 @@ fn library_panel_is_resolved_or_skipped() {
     );
     assert_eq!(panels[2].skipped[0].name, "Lost");
     assert!(
-        read(&[dashboard, element])
+        load_dashboards(&[dashboard, element])
             .missing_library_panels()
             .iter()
             .eq(["c"])
@@ -200,11 +206,11 @@ fn schema_v2_yields_same_queries_as_classic_model() {
             { "name": "h", "type": "query", "query": "SHOW MEASUREMENTS", "current": { "value": "$__all" } },
             { "name": "t", "type": "textbox", "query": "x" }] },
     });
-    let wanted = [
+    let expected = [
         "SELECT v FROM m WHERE h = 'a' AND t = 'x'",
         "SELECT text FROM e WHERE h =~ /(a|b)/",
     ];
-    assert_eq!(interpolated(&classic, &["a", "b"]), wanted);
+    assert_eq!(interpolated(&classic, &["a", "b"]), expected);
     let alpha = |spec: Value| json!({ "kind": "influxdb", "spec": spec });
     let beta = |spec: Value| json!({ "kind": "DataQuery", "group": "influxdb", "spec": spec });
     for query in [alpha, beta] {
@@ -222,14 +228,14 @@ fn schema_v2_yields_same_queries_as_classic_model() {
                     "query": query(json!({ "__legacyStringValue": "SHOW MEASUREMENTS" })) } },
                 { "kind": "TextVariable", "spec": { "name": "t", "query": "x" } }],
         } });
-        assert_eq!(interpolated(&resource, &["a", "b"]), wanted);
+        assert_eq!(interpolated(&resource, &["a", "b"]), expected);
     }
 }
 
 #[test]
-fn intervals_are_round_and_not_too_short() {
+fn interval_is_rounded_and_respects_minimum() {
     let hour = 3_600_000;
-    for (range, shortest, wanted) in [
+    for (range, min_interval, expected) in [
         (hour, "", "5s"),
         (hour, ">10s", "10s"),
         (24 * hour, "", "1m"),
@@ -237,6 +243,10 @@ fn intervals_are_round_and_not_too_short() {
         (i64::MAX, "", "7d"),
         (0, "", "1ms"),
     ] {
-        assert_eq!(interval(range, 1000, shortest).0, wanted, "{range}");
+        assert_eq!(
+            auto_interval(range, 1000, min_interval).0,
+            expected,
+            "{range}"
+        );
     }
 }

@@ -5,26 +5,26 @@ use std::collections::{BTreeSet, HashSet};
 use regex::{Regex, RegexBuilder};
 use serde_json::{Value, json};
 
-use super::panel::{DataSources, Target};
-use super::scope::{InterpolationError, Scope, Selection, references};
-use super::{interval, list, text};
-use crate::skipped::Skipped;
+use super::panel::{DataSources, TargetKind};
+use super::scope::{InterpolationError, Selection, VariableScope, references};
+use super::{array_member, interval, string_member};
+use crate::skipped::SkippedInput;
 
 /// The saved value that stands for all options.
 const ALL: &str = "$__all";
 /// The prefix of the saved value that stands for an automatic interval.
 const AUTO: &str = "$__auto";
 /// The number of options that "All" selects.
-const ALL_OPTIONS_MAX: usize = 100;
+const MAX_ALL_OPTIONS: usize = 100;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Variable {
     pub name: String,
     /// A part of the definition that is not understood.
-    pub skipped: Option<Skipped>,
+    pub skipped: Option<SkippedInput>,
     source: OptionSource,
     /// The values that were selected when the dashboard was saved.
-    saved: Vec<String>,
+    saved_values: Vec<String>,
     /// Replaces the list of options when "All" is selected, unless it is empty.
     all_value: String,
     /// A JavaScript regular expression that filters the options or extracts a part of each.
@@ -70,45 +70,54 @@ impl VariableOption {
 impl Variable {
     /// `None` for ad hoc filters, which have no value.
     pub(super) fn from_classic(definition: &Value, sources: &DataSources) -> Option<Self> {
-        let name = text(definition, "name");
+        let name = string_member(definition, "name");
         let current = &definition["current"];
-        let saved = list(current, "value").iter().chain([&current["value"]]);
-        let saved: Vec<String> = saved.filter_map(scalar).collect();
-        let (query, filter) = (text(definition, "query"), text(definition, "regex"));
+        let saved_values = array_member(current, "value")
+            .iter()
+            .chain([&current["value"]]);
+        let saved_values: Vec<String> = saved_values.filter_map(scalar).collect();
+        let (query, filter) = (
+            string_member(definition, "query"),
+            string_member(definition, "regex"),
+        );
         let mut skipped = None;
         let source = match definition["type"].as_str().unwrap_or("query") {
             "adhoc" => return None,
             "query" => match classify_query(definition, sources) {
-                Target::InfluxQl(query) => {
+                TargetKind::InfluxQl(query) => {
                     if references(&filter).next().is_none() && compile(&filter).is_none() {
                         let reason = "its regular expression is not supported, so its options were not filtered";
-                        skipped = Some(Skipped::new(&name, &filter, reason));
+                        skipped = Some(SkippedInput::new(&name, &filter, reason));
                     }
                     OptionSource::Query(query)
                 }
-                Target::Unsupported(query, reason) => {
-                    skipped = Some(Skipped::new(&name, query, reason));
+                TargetKind::Unsupported(query, reason) => {
+                    skipped = Some(SkippedInput::new(&name, query, reason));
                     OptionSource::Unknown
                 }
-                Target::Unrelated | Target::Inert => OptionSource::Unknown,
+                TargetKind::Unrelated | TargetKind::NoQuery => OptionSource::Unknown,
             },
-            "interval" if saved.iter().any(|value| value.starts_with(AUTO)) => {
-                let steps = text(definition, "auto_count").parse().unwrap_or(30);
-                OptionSource::AutoInterval(steps, text(definition, "auto_min"))
+            "interval" if saved_values.iter().any(|value| value.starts_with(AUTO)) => {
+                let steps = string_member(definition, "auto_count")
+                    .parse()
+                    .unwrap_or(30);
+                OptionSource::AutoInterval(steps, string_member(definition, "auto_min"))
             }
             "custom" if definition["valuesFormat"] == "json" => OptionSource::Json(query),
             "custom" | "interval" => OptionSource::Csv(query),
             "constant" if !query.is_empty() => OptionSource::Text(query),
             // The query of a text box is only its default.
-            "constant" | "textbox" => OptionSource::Text(saved.first().cloned().unwrap_or(query)),
+            "constant" | "textbox" => {
+                OptionSource::Text(saved_values.first().cloned().unwrap_or(query))
+            }
             _ => OptionSource::Unknown,
         };
         Some(Self {
             name,
             skipped,
             source,
-            saved,
-            all_value: text(definition, "allValue"),
+            saved_values,
+            all_value: string_member(definition, "allValue"),
             filter,
         })
     }
@@ -123,45 +132,55 @@ impl Variable {
     }
 
     /// Adds this variable to a scope. `rows` are the values that [`Variable::query`] returned.
-    pub fn bind(&self, scope: &mut Scope, rows: &[String]) {
+    pub fn bind(&self, scope: &mut VariableScope, rows: &[String]) {
         let selection = self.select(scope, rows);
         scope.insert(&self.name, selection);
     }
 
-    fn select(&self, scope: &Scope, rows: &[String]) -> Result<Selection, InterpolationError> {
-        let wants_all = self.saved.iter().any(|value| value == ALL);
-        if wants_all && !self.all_value.is_empty() {
+    fn select(
+        &self,
+        scope: &VariableScope,
+        rows: &[String],
+    ) -> Result<Selection, InterpolationError> {
+        let selects_all = self.saved_values.iter().any(|value| value == ALL);
+        if selects_all && !self.all_value.is_empty() {
             return Ok(Selection::verbatim(scope.interpolate(&self.all_value)?));
         }
         let mut options = self.options(scope, rows)?;
-        if wants_all {
-            options.truncate(ALL_OPTIONS_MAX);
+        if selects_all {
+            options.truncate(MAX_ALL_OPTIONS);
         } else if options.is_empty() {
-            let saved = self.saved.iter();
-            options.extend(saved.map(|value| VariableOption::plain(value)));
-        } else if options.iter().any(|one| self.saved.contains(&one.value)) {
-            options.retain(|one| self.saved.contains(&one.value));
+            let saved_values = self.saved_values.iter();
+            options.extend(saved_values.map(|value| VariableOption::plain(value)));
+        } else if options
+            .iter()
+            .any(|option| self.saved_values.contains(&option.value))
+        {
+            options.retain(|option| self.saved_values.contains(&option.value));
         } else {
             options.truncate(1);
         }
         if options.is_empty() && self.source == OptionSource::Unknown {
             return Err(InterpolationError::NoValue(self.name.clone()));
         }
-        let (texts, values) = options.into_iter().map(|one| (one.text, one.value)).unzip();
+        let (texts, values) = options
+            .into_iter()
+            .map(|option| (option.text, option.value))
+            .unzip();
         Ok(Selection::new(values, texts))
     }
 
     fn options(
         &self,
-        scope: &Scope,
+        scope: &VariableScope,
         rows: &[String],
     ) -> Result<Vec<VariableOption>, InterpolationError> {
         Ok(match &self.source {
-            OptionSource::Query(_) => filtered(rows, &scope.interpolate(&self.filter)?),
+            OptionSource::Query(_) => filter_options(rows, &scope.interpolate(&self.filter)?),
             OptionSource::Csv(csv) => csv_options(&scope.interpolate(csv)?),
             OptionSource::Json(json) => json_options(json),
             OptionSource::AutoInterval(steps, minimum) => {
-                let (interval, _) = interval::interval(scope.range(), *steps, minimum);
+                let (interval, _) = interval::auto_interval(scope.range(), *steps, minimum);
                 vec![VariableOption::plain(&interval)]
             }
             OptionSource::Text(text) => vec![VariableOption::plain(&scope.interpolate(text)?)],
@@ -186,7 +205,10 @@ impl Variable {
 
 /// Sorts variables so that each follows those it refers to. Otherwise, and in a cycle, they keep their order.
 pub fn in_dependency_order(variables: Vec<Variable>) -> Vec<Variable> {
-    let mut unsorted: HashSet<String> = variables.iter().map(|one| one.name.clone()).collect();
+    let mut unsorted: HashSet<String> = variables
+        .iter()
+        .map(|variable| variable.name.clone())
+        .collect();
     let with_dependencies = |variable: Variable| (variable.dependencies(), variable);
     let mut pending: Vec<_> = variables.into_iter().map(with_dependencies).collect();
     let mut sorted = Vec::new();
@@ -201,7 +223,7 @@ pub fn in_dependency_order(variables: Vec<Variable>) -> Vec<Variable> {
 }
 
 /// The query of a variable is a string, or a target as in a panel.
-fn classify_query(definition: &Value, sources: &DataSources) -> Target {
+fn classify_query(definition: &Value, sources: &DataSources) -> TargetKind {
     match &definition["query"] {
         Value::String(query) => sources.classify(&json!({ "query": query }), definition),
         target => sources.classify(target, definition),
@@ -253,7 +275,7 @@ fn compile(filter: &str) -> Option<Regex> {
     builder.case_insensitive(flags.contains('i')).build().ok()
 }
 
-fn filtered(rows: &[String], filter: &str) -> Vec<VariableOption> {
+fn filter_options(rows: &[String], filter: &str) -> Vec<VariableOption> {
     let Some(filter) = compile(filter) else {
         return rows.iter().map(|row| VariableOption::plain(row)).collect();
     };
@@ -268,20 +290,20 @@ fn filtered(rows: &[String], filter: &str) -> Vec<VariableOption> {
     });
     let mut seen = HashSet::new();
     options
-        .filter(|one| seen.insert(one.value.clone()))
+        .filter(|option| seen.insert(option.value.clone()))
         .collect()
 }
 
 /// The options in the response to a variable's query, sorted. Grafana takes them from one column.
 #[must_use]
-pub fn values_in(response: &Value) -> Vec<String> {
-    let results = list(response, "results").iter();
-    let series = results.flat_map(|result| list(result, "series"));
+pub fn extract_options(response: &Value) -> Vec<String> {
+    let results = array_member(response, "results").iter();
+    let series = results.flat_map(|result| array_member(result, "series"));
     let cells = series.flat_map(|series| {
-        let columns = list(series, "columns");
+        let columns = array_member(series, "columns");
         let is_pair = columns.first().is_some_and(|name| name == "time")
             || columns.get(1).is_some_and(|name| name == "value");
-        let rows = list(series, "values").iter();
+        let rows = array_member(series, "values").iter();
         rows.filter_map(move |row| scalar(&row[usize::from(is_pair)]))
     });
     cells.collect::<BTreeSet<_>>().into_iter().collect()

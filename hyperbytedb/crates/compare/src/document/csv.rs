@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{Document, Series, StatementResult};
+use super::{ResponseBody, Series, StatementResult};
 
-pub fn read(body: &[u8]) -> Option<Document> {
+pub fn read(body: &[u8]) -> Option<ResponseBody> {
     let text = std::str::from_utf8(body).ok()?;
     let mut results: Vec<StatementResult> = Vec::new();
     let mut columns = Vec::new();
@@ -31,7 +31,7 @@ pub fn read(body: &[u8]) -> Option<Document> {
             .filter_map(|tag| tag.split_once('='))
             .map(|(key, value)| (key.to_string(), value.to_string()))
             .collect();
-        let row = record.iter().skip(2).map(cell).collect();
+        let row = record.iter().skip(2).map(parse_cell).collect();
         match series
             .last_mut()
             .filter(|last| last.name == name && last.tags == tags)
@@ -46,10 +46,10 @@ pub fn read(body: &[u8]) -> Option<Document> {
             }),
         }
     }
-    Some(Document::Results(results))
+    Some(ResponseBody::Results(results))
 }
 
-fn cell(text: &str) -> Value {
+fn parse_cell(text: &str) -> Value {
     let number = serde_json::from_str(text).ok();
     number
         .filter(Value::is_number)

@@ -5,21 +5,21 @@ use rmpv::decode::read_value_with_max_depth;
 use serde_json::{Map, Number, Value};
 
 /// Enough for lists nested in cells; the library counts each level twice.
-const DEPTH_MAX: usize = 64;
+const MAX_DEPTH: usize = 64;
 /// The extension type of times.
-const TIME: i8 = 5;
+const TIME_EXTENSION: i8 = 5;
 
 pub fn read(mut body: &[u8]) -> Option<Vec<Value>> {
-    let mut parts = Vec::new();
+    let mut chunks = Vec::new();
     while !body.is_empty() {
-        let part = read_value_with_max_depth(&mut body, DEPTH_MAX).ok()?;
-        parts.push(value(part)?);
+        let chunk = read_value_with_max_depth(&mut body, MAX_DEPTH).ok()?;
+        chunks.push(to_json(chunk)?);
     }
-    Some(parts)
+    Some(chunks)
 }
 
-fn value(packed: Packed) -> Option<Value> {
-    Some(match packed {
+fn to_json(value: Packed) -> Option<Value> {
+    Some(match value {
         Packed::Nil => Value::Null,
         Packed::Boolean(flag) => flag.into(),
         Packed::Integer(number) => match number.as_i64() {
@@ -30,21 +30,23 @@ fn value(packed: Packed) -> Option<Value> {
         Packed::F64(number) => Number::from_f64(number).map_or(Value::Null, Value::Number),
         Packed::String(text) => String::from_utf8_lossy(text.as_bytes()).into(),
         Packed::Binary(bytes) => String::from_utf8_lossy(&bytes).into(),
-        Packed::Array(items) => Value::Array(items.into_iter().map(value).collect::<Option<_>>()?),
+        Packed::Array(items) => {
+            Value::Array(items.into_iter().map(to_json).collect::<Option<_>>()?)
+        }
         Packed::Map(pairs) => {
             let mut map = Map::with_capacity(pairs.len());
             for (key, item) in pairs {
-                map.insert(key.as_str()?.to_string(), value(item)?);
+                map.insert(key.as_str()?.to_string(), to_json(item)?);
             }
             Value::Object(map)
         }
-        Packed::Ext(TIME, bytes) => time(&bytes)?.into(),
+        Packed::Ext(TIME_EXTENSION, bytes) => parse_time(&bytes)?.into(),
         Packed::Ext(kind, bytes) => format!("type {kind}: {bytes:?}").into(),
     })
 }
 
 /// Seconds and nanoseconds, big endian, as nanoseconds.
-fn time(bytes: &[u8]) -> Option<i64> {
+fn parse_time(bytes: &[u8]) -> Option<i64> {
     let (seconds, nanoseconds) = bytes.split_first_chunk::<8>()?;
     let nanoseconds = i32::from_be_bytes(nanoseconds.try_into().ok()?);
     let seconds = i64::from_be_bytes(*seconds).checked_mul(1_000_000_000)?;

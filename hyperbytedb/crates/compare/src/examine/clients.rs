@@ -2,129 +2,146 @@
 
 use influxql::quote_ident;
 
+use super::check::QueryCheck;
 use super::judge::error_message;
-use super::question::Question;
-use super::{Examination, ExamineError, Options, Side, Stage};
-use crate::probe::{Client, Names, Needs, Probe, clients};
-use crate::request::{FORM, Request};
-use crate::skipped::Skipped;
+use super::{Examination, ExamineError, ExamineOptions, Side, Stage};
+use crate::probe::{ClientProfile, Placeholders, Probe, Requirement, load_clients};
+use crate::request::{FORM_CONTENT_TYPE, Request};
+use crate::skipped::SkippedInput;
 
-/// The clients that `--only` selects; all if `wanted` is empty.
-pub fn selected(wanted: &[String]) -> Result<Vec<Client>, ExamineError> {
-    let mut clients = clients()?;
-    let matches = |client: &Client, name: &String| {
+/// The clients that `--only` selects; all if `filters` is empty.
+pub fn select_clients(filters: &[String]) -> Result<Vec<ClientProfile>, ExamineError> {
+    let mut clients = load_clients()?;
+    let matches = |client: &ClientProfile, name: &String| {
         client.id == name || client.name.to_lowercase().contains(&name.to_lowercase())
     };
     let is_unknown = |name: &&String| !clients.iter().any(|client| matches(client, name));
-    if let Some(name) = wanted.iter().find(is_unknown) {
-        let known: Vec<&str> = clients.iter().map(|client| client.id).collect();
+    if let Some(name) = filters.iter().find(is_unknown) {
+        let available: Vec<&str> = clients.iter().map(|client| client.id).collect();
         return Err(ExamineError::UnknownClient {
             name: name.clone(),
-            known: known.join(", "),
+            available: available.join(", "),
         });
     }
-    clients.retain(|client| wanted.is_empty() || wanted.iter().any(|name| matches(client, name)));
+    clients.retain(|client| filters.is_empty() || filters.iter().any(|name| matches(client, name)));
     Ok(clients)
 }
 
 impl Examination<'_> {
-    pub(super) fn ask_as_clients(
+    pub(super) fn check_clients(
         &mut self,
-        clients: &[Client],
-        options: &Options,
+        clients: &[ClientProfile],
+        options: &ExamineOptions,
     ) -> Result<(), ExamineError> {
-        let first = self.findings.len();
-        self.ask_reads(clients)?;
-        self.ask_writes(clients, options)?;
+        let start_index = self.findings.len();
+        self.check_client_reads(clients)?;
+        self.check_client_writes(clients, options)?;
         // Without an old server, these are the only requests that show anything about the node.
-        if !self.sides.has_old() || !options.clients.is_empty() {
-            self.require_comparison(first, "no client request was checked");
+        if !self.servers.has_old() || !options.clients.is_empty() {
+            self.require_comparison(start_index, "no client request was checked");
         }
         Ok(())
     }
 
-    fn ask_reads(&mut self, clients: &[Client]) -> Result<(), ExamineError> {
-        let Some(names) = self.names()? else {
+    fn check_client_reads(&mut self, clients: &[ClientProfile]) -> Result<(), ExamineError> {
+        let Some(placeholders) = self.find_placeholders()? else {
             let reason =
                 "they need a measurement with a numeric field in a default retention policy";
-            self.skip(Stage::Clients, Skipped::new("client queries", "", reason));
+            self.skip(
+                Stage::Clients,
+                SkippedInput::new("client queries", "", reason),
+            );
             return Ok(());
         };
         let clocks_agree = self.clocks_agree;
-        let is_reading = |needs| needs == Needs::Read || needs == Needs::Clock && clocks_agree;
-        self.ask_all(questions(clients, &names, is_reading))?;
-        for question in questions(clients, &names, |needs| {
-            needs == Needs::Clock && !clocks_agree
+        let is_reading =
+            |needs| needs == Requirement::Read || needs == Requirement::Clock && clocks_agree;
+        self.run_checks(build_checks(clients, &placeholders, is_reading))?;
+        for check in build_checks(clients, &placeholders, |needs| {
+            needs == Requirement::Clock && !clocks_agree
         }) {
             let reason = "it uses now(), and the clocks of the servers differ";
-            self.skip(Stage::Clients, Skipped::new(question.name, "", reason));
+            self.skip(Stage::Clients, SkippedInput::new(check.name, "", reason));
         }
         Ok(())
     }
 
-    fn ask_writes(&mut self, clients: &[Client], options: &Options) -> Result<(), ExamineError> {
-        let Some(scratch) = options.scratch.clone() else {
-            let writes = clients.iter().flat_map(|client| &client.probes);
-            let writes = writes.filter(|probe| probe.needs == Needs::Scratch).count();
-            if writes > 0 {
+    fn check_client_writes(
+        &mut self,
+        clients: &[ClientProfile],
+        options: &ExamineOptions,
+    ) -> Result<(), ExamineError> {
+        let Some(scratch) = options.scratch_database.clone() else {
+            let write_count = clients.iter().flat_map(|client| &client.probes);
+            let write_count = write_count
+                .filter(|probe| probe.needs == Requirement::Scratch)
+                .count();
+            if write_count > 0 {
                 self.notes.push(format!(
-                    "writes were not tested; --write-test sends {writes} more requests to a temporary database"
+                    "writes were not tested; --write-test sends {write_count} more requests to a temporary database"
                 ));
             }
             return Ok(());
         };
-        if self.sides.surroundings.is_stopped() {
+        if self.servers.environment.is_cancelled() {
             return Ok(());
         }
-        let names = Names {
+        let placeholders = Placeholders {
             db: scratch.clone(),
-            ..Names::default()
+            ..Placeholders::default()
         };
-        let asked = self.write(
+        let write_result = self.run_write_checks(
             &scratch,
-            questions(clients, &names, |needs| needs == Needs::Scratch),
+            build_checks(clients, &placeholders, |needs| {
+                needs == Requirement::Scratch
+            }),
         );
         // Drop the database on both servers, whatever the result.
-        let dropped = self.change(&format!("DROP DATABASE {}", quote_ident(&scratch)));
-        asked?;
-        self.notes.extend(dropped?);
+        let drop_result = self.execute_on_both(&format!("DROP DATABASE {}", quote_ident(&scratch)));
+        write_result?;
+        self.notes.extend(drop_result?);
         Ok(())
     }
 
     /// Runs the checks in order, since one may read what an earlier one wrote.
-    fn write(&mut self, scratch: &str, questions: Vec<Question>) -> Result<(), ExamineError> {
-        let failures = self.change(&format!("CREATE DATABASE {}", quote_ident(scratch)))?;
+    fn run_write_checks(
+        &mut self,
+        scratch: &str,
+        checks: Vec<QueryCheck>,
+    ) -> Result<(), ExamineError> {
+        let failures =
+            self.execute_on_both(&format!("CREATE DATABASE {}", quote_ident(scratch)))?;
         if !failures.is_empty() {
             self.skip(
                 Stage::Clients,
-                Skipped::new("--write-test", "", failures.join("; ")),
+                SkippedInput::new("--write-test", "", failures.join("; ")),
             );
             return Ok(());
         }
-        self.sides
-            .surroundings
-            .hear(Stage::Clients, questions.len());
-        for question in questions {
-            if self.sides.surroundings.is_stopped() {
+        self.servers
+            .environment
+            .report_progress(Stage::Clients, checks.len());
+        for check in checks {
+            if self.servers.environment.is_cancelled() {
                 break;
             }
-            let (finding, _) = self.ask(&question)?;
+            let (finding, _) = self.run_check(&check)?;
             self.findings.push(finding);
         }
         Ok(())
     }
 
     /// Executes a statement on both servers, and describes each failure.
-    fn change(&mut self, statement: &str) -> Result<Vec<String>, ExamineError> {
+    fn execute_on_both(&mut self, statement: &str) -> Result<Vec<String>, ExamineError> {
         let mut failures = Vec::new();
         let request = Request {
             method: "POST".to_string(),
-            headers: vec![("Content-Type".to_string(), FORM.to_string())],
+            headers: vec![("Content-Type".to_string(), FORM_CONTENT_TYPE.to_string())],
             ..Request::query("", "", statement)
         };
         for side in [Side::Old, Side::New] {
-            if side == Side::New || self.sides.has_old() {
-                let reply = self.sides.ask(side, &request)?;
+            if side == Side::New || self.servers.has_old() {
+                let reply = self.servers.send(side, &request)?;
                 let error = match reply {
                     Ok(reply) => error_message(&reply),
                     Err(reason) => Some(reason.to_string()),
@@ -138,34 +155,43 @@ impl Examination<'_> {
     }
 }
 
-fn questions(
-    clients: &[Client],
-    names: &Names,
-    is_wanted: impl Fn(Needs) -> bool,
-) -> Vec<Question> {
-    let mut questions = Vec::new();
+fn build_checks(
+    clients: &[ClientProfile],
+    placeholders: &Placeholders,
+    is_selected: impl Fn(Requirement) -> bool,
+) -> Vec<QueryCheck> {
+    let mut checks = Vec::new();
     for client in clients {
-        for probe in client.probes.iter().filter(|probe| is_wanted(probe.needs)) {
-            match probe.each.is_empty() {
-                true => questions.push(question(client, probe, names, "")),
-                false => questions.extend(
+        for probe in client
+            .probes
+            .iter()
+            .filter(|probe| is_selected(probe.needs))
+        {
+            match probe.variants.is_empty() {
+                true => checks.push(build_check(client, probe, placeholders, "")),
+                false => checks.extend(
                     probe
-                        .each
+                        .variants
                         .iter()
-                        .map(|each| question(client, probe, names, each)),
+                        .map(|variant| build_check(client, probe, placeholders, variant)),
                 ),
             }
         }
     }
-    questions
+    checks
 }
 
-fn question(client: &Client, probe: &Probe, names: &Names, each: &str) -> Question {
+fn build_check(
+    client: &ClientProfile,
+    probe: &Probe,
+    placeholders: &Placeholders,
+    variant: &str,
+) -> QueryCheck {
     let name = format!("{} {}: {}", client.name, client.version, probe.id);
-    Question {
-        meaning: probe.meaning.clone(),
+    QueryCheck {
+        impact: probe.impact.clone(),
         advice: probe.advice.clone(),
         expectation: probe.expect.clone(),
-        ..Question::new(Stage::Clients, name, probe.request(names, each))
+        ..QueryCheck::new(Stage::Clients, name, probe.request(placeholders, variant))
     }
 }

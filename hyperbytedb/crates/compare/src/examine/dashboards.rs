@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use influxql::parse_query;
 
-use super::question::Question;
-use super::schema::{Schema, measurements};
-use super::{Examination, ExamineError, Options, Stage};
-use crate::dashboard::{Dashboard, Panel, Scope, values_in};
+use super::check::QueryCheck;
+use super::schema::{Schema, source_measurements};
+use super::{Examination, ExamineError, ExamineOptions, Stage};
+use crate::dashboard::{Dashboard, Panel, VariableScope, extract_options};
 use crate::request::Request;
-use crate::skipped::Skipped;
+use crate::skipped::SkippedInput;
 
 /// The time ranges, with their lengths in milliseconds.
 const RANGES: [(&str, i64); 3] = [
@@ -24,114 +24,120 @@ const RANGES: [(&str, i64); 3] = [
 
 /// The queries of one dashboard.
 #[derive(Default)]
-struct Plan {
+struct DashboardPlan {
     title: String,
     /// For queries whose measurement does not decide it.
     database: String,
-    questions: Vec<Question>,
-    skipped: Vec<Skipped>,
+    checks: Vec<QueryCheck>,
+    skipped: Vec<SkippedInput>,
     /// The names and texts of the queries so far. One that does not depend on the time range counts once.
     seen: HashSet<(String, String)>,
     /// The results of the variables' queries, by their text.
     options: HashMap<String, Vec<String>>,
 }
 
-impl Plan {
+impl DashboardPlan {
     /// Adds a query of a panel or a variable. Returns its request, unless it had to be skipped.
     fn add(
         &mut self,
         schema: &Schema,
         (name, range): (&str, &str),
         query: &str,
-        scope: &Scope,
+        scope: &VariableScope,
     ) -> Option<Request> {
         let text = match scope.interpolate(query) {
             Ok(text) => text,
             Err(error) => {
-                self.skip(Skipped::new(name, query, error));
+                self.skip(SkippedInput::new(name, query, error));
                 return None;
             }
         };
         let candidates = databases_for(schema, &text);
-        let other = candidates
+        let fallback_database = candidates
             .first()
             .filter(|_| !candidates.contains(&&*self.database));
-        let request = Request::query(other.unwrap_or(&&*self.database), "ms", &text);
+        let request = Request::query(fallback_database.unwrap_or(&&*self.database), "ms", &text);
         if self.seen.insert((name.to_string(), text)) {
             let name = format!("{} / {name} ({range})", self.title);
-            self.questions.push(Question {
-                meaning: "The dashboard would show something different.".to_string(),
-                ..Question::new(Stage::Dashboards, name, request.clone())
+            self.checks.push(QueryCheck {
+                impact: "The dashboard would show something different.".to_string(),
+                ..QueryCheck::new(Stage::Dashboards, name, request.clone())
             });
         }
         Some(request)
     }
 
-    fn skip(&mut self, skipped: Skipped) {
+    fn skip(&mut self, skipped: SkippedInput) {
         if self
             .seen
             .insert((skipped.name.clone(), skipped.query.clone()))
         {
             let name = format!("{} / {}", self.title, skipped.name);
-            self.skipped.push(Skipped { name, ..skipped });
+            self.skipped.push(SkippedInput { name, ..skipped });
         }
     }
 }
 
 impl Examination<'_> {
-    pub(super) fn ask_as_dashboards(&mut self, options: &Options) -> Result<(), ExamineError> {
-        let Some(all) = &options.dashboards else {
+    pub(super) fn check_dashboards(
+        &mut self,
+        options: &ExamineOptions,
+    ) -> Result<(), ExamineError> {
+        let Some(dashboards) = &options.dashboards else {
             return Ok(());
         };
-        let first = self.findings.len();
-        for skipped in &all.skipped {
+        let start_index = self.findings.len();
+        for skipped in &dashboards.skipped {
             self.skip(Stage::Dashboards, skipped.clone());
         }
-        let mut unrelated = 0;
-        let mut without_data = 0;
-        for dashboard in &all.dashboards {
-            if self.sides.surroundings.is_stopped() {
+        let mut unrelated_count = 0;
+        let mut empty_dashboard_count = 0;
+        for dashboard in &dashboards.dashboards {
+            if self.servers.environment.is_cancelled() {
                 break;
             }
-            let panels = all.panels(dashboard);
-            unrelated += panels.iter().map(|panel| panel.unrelated).sum::<usize>();
-            without_data += usize::from(!self.ask_dashboard(dashboard, &panels)?);
+            let panels = dashboards.panels(dashboard);
+            unrelated_count += panels
+                .iter()
+                .map(|panel| panel.unrelated_count)
+                .sum::<usize>();
+            empty_dashboard_count += usize::from(!self.check_dashboard(dashboard, &panels)?);
         }
         // The likely cause is a wrong guess of the database or of a variable, which leaves the dashboard untested.
-        if without_data > 0 {
-            self.gaps.push(format!(
-                "{without_data} of the dashboards returned no data (see the notes)"
+        if empty_dashboard_count > 0 {
+            self.coverage_gaps.push(format!(
+                "{empty_dashboard_count} of the dashboards returned no data (see the notes)"
             ));
         }
-        if unrelated > 0 {
+        if unrelated_count > 0 {
             self.notes.push(format!(
-                "dashboards: queries for data sources other than InfluxDB are not replayed ({unrelated})"
+                "dashboards: queries for data sources other than InfluxDB are not replayed ({unrelated_count})"
             ));
         }
-        if without_data == 0 {
-            self.require_comparison(first, "no query of a dashboard was compared");
+        if empty_dashboard_count == 0 {
+            self.require_comparison(start_index, "no query of a dashboard was compared");
         }
         Ok(())
     }
 
     /// Returns false if the dashboard has queries for InfluxDB and none of its panels could be compared.
-    fn ask_dashboard(
+    fn check_dashboard(
         &mut self,
         dashboard: &Dashboard,
         panels: &[Panel],
     ) -> Result<bool, ExamineError> {
-        let end = self.instant / 1_000_000;
-        let mut plan = Plan {
+        let end = self.cutoff / 1_000_000;
+        let mut plan = DashboardPlan {
             title: dashboard.title.clone(),
             database: main_database(&self.schema, dashboard, panels, end),
-            ..Plan::default()
+            ..DashboardPlan::default()
         };
-        let mut variable_questions = Vec::new();
-        let mut panel_questions = Vec::new();
+        let mut variable_checks = Vec::new();
+        let mut panel_checks = Vec::new();
         for (range, length) in RANGES {
             let scope = dashboard.scope(end - length, end);
             let scope = self.bind_variables(dashboard, scope, range, &mut plan)?;
-            variable_questions.append(&mut plan.questions);
+            variable_checks.append(&mut plan.checks);
             for panel in panels {
                 let scope = scope.for_panel(panel);
                 for query in &panel.queries {
@@ -141,15 +147,15 @@ impl Examination<'_> {
                     plan.skip(skipped.clone());
                 }
             }
-            panel_questions.append(&mut plan.questions);
+            panel_checks.append(&mut plan.checks);
         }
         for skipped in plan.skipped {
             self.skip(Stage::Dashboards, skipped);
         }
-        self.replay(variable_questions)?;
-        let first = self.findings.len();
-        self.replay(panel_questions)?;
-        let has_data = self.findings.len() == first || self.has_compared_since(first);
+        self.replay(variable_checks)?;
+        let start_index = self.findings.len();
+        self.replay(panel_checks)?;
+        let has_data = self.findings.len() == start_index || self.has_compared_since(start_index);
         if !has_data {
             let title = &dashboard.title;
             self.notes
@@ -163,14 +169,14 @@ impl Examination<'_> {
     fn bind_variables(
         &mut self,
         dashboard: &Dashboard,
-        mut scope: Scope,
+        mut scope: VariableScope,
         range: &str,
-        plan: &mut Plan,
-    ) -> Result<Scope, ExamineError> {
+        plan: &mut DashboardPlan,
+    ) -> Result<VariableScope, ExamineError> {
         for variable in &dashboard.variables {
             let name = format!("variable {}", variable.name);
             if let Some(skipped) = &variable.skipped {
-                plan.skip(Skipped::new(&name, &skipped.query, &skipped.reason));
+                plan.skip(SkippedInput::new(&name, &skipped.query, &skipped.reason));
             }
             let add = |query| plan.add(&self.schema, (&name, range), query, &scope);
             let Some(request) = variable.query().and_then(add) else {
@@ -178,9 +184,12 @@ impl Examination<'_> {
                 continue;
             };
             if !plan.options.contains_key(&request.target) {
-                let reply = self.sides.ask(self.sides.leading(), &request)?.ok();
+                let reply = self
+                    .servers
+                    .send(self.servers.reference_side(), &request)?
+                    .ok();
                 let response = reply.and_then(|reply| serde_json::from_slice(&reply.body).ok());
-                let values = values_in(&response.unwrap_or_default());
+                let values = extract_options(&response.unwrap_or_default());
                 plan.options.insert(request.target.clone(), values);
             }
             variable.bind(&mut scope, &plan.options[&request.target]);
@@ -192,7 +201,7 @@ impl Examination<'_> {
 /// The databases that have a measurement which a query reads.
 fn databases_for<'a>(schema: &'a Schema, text: &str) -> Vec<&'a str> {
     let query = parse_query(text).unwrap_or_default();
-    let sources = measurements(&query).into_iter();
+    let sources = source_measurements(&query).into_iter();
     sources
         .flat_map(|source| schema.databases_with(source))
         .collect()

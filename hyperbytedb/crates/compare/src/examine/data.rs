@@ -2,64 +2,65 @@
 
 use influxql::quote_ident;
 
-use super::question::Question;
-use super::schema::Policy;
-use super::{Examination, ExamineError, Options, Stage};
+use super::check::QueryCheck;
+use super::schema::PolicySchema;
+use super::{Examination, ExamineError, ExamineOptions, Stage};
 use crate::request::Request;
-use crate::skipped::Skipped;
+use crate::skipped::SkippedInput;
 
 /// The maximum number of tables to compare. Each costs the old server one request.
-const TABLES_MAX: usize = 20_000;
+const MAX_TABLES: usize = 20_000;
 /// The maximum number of series per measurement whose points are counted.
-const SERIES_MAX: usize = 1000;
+const MAX_SERIES: usize = 1000;
 const HOUR: i64 = 3600 * 1_000_000_000;
 
 impl Examination<'_> {
-    pub(super) fn compare_data(&mut self, options: &Options) -> Result<(), ExamineError> {
-        if !self.sides.has_old() {
+    pub(super) fn compare_data(&mut self, options: &ExamineOptions) -> Result<(), ExamineError> {
+        if !self.servers.has_old() {
             return Ok(());
         }
-        let mut questions = Vec::new();
-        let mut left = 0_usize;
-        for (database, content) in &self.schema.databases {
-            for policy in &content.policies {
+        let mut checks = Vec::new();
+        let mut omitted_count = 0_usize;
+        for (database, database_schema) in &self.schema.databases {
+            for policy in &database_schema.policies {
                 for (name, fields) in &policy.fields {
-                    let Some(statements) = self.count(options, database, policy, (name, fields))
+                    let Some(statements) =
+                        self.count_statements(options, database, policy, (name, fields))
                     else {
                         continue;
                     };
-                    if questions.len() == TABLES_MAX {
-                        left += 1;
+                    if checks.len() == MAX_TABLES {
+                        omitted_count += 1;
                         continue;
                     }
                     let request = Request::query(database, "ns", &statements);
                     let name = format!("{database}.{}.{name}", policy.name);
-                    questions.push(Question {
-                        meaning: "The servers have different points.".to_string(),
+                    checks.push(QueryCheck {
+                        impact: "The servers have different points.".to_string(),
                         advice: "Copy them with `hyperbytedb migrate run`; `migrate verify` lists what is missing.".to_string(),
-                        ..Question::new(Stage::Data, name, request)
+                        ..QueryCheck::new(Stage::Data, name, request)
                     });
                 }
             }
         }
-        if left > 0 {
-            let reason = format!("the limit is {TABLES_MAX}; select fewer databases with --db");
+        if omitted_count > 0 {
+            let reason = format!("the limit is {MAX_TABLES}; select fewer databases with --db");
             self.skip(
                 Stage::Data,
-                Skipped::new(format!("{left} more measurements"), "", reason),
+                SkippedInput::new(format!("{omitted_count} more measurements"), "", reason),
             );
         }
-        let first = self.findings.len();
-        self.ask_all(questions)?;
-        self.require_comparison(first, "no points were compared");
+        let start_index = self.findings.len();
+        self.run_checks(checks)?;
+        self.require_comparison(start_index, "no points were compared");
         Ok(())
     }
 
-    fn count(
+    fn count_statements(
         &self,
-        options: &Options,
+        options: &ExamineOptions,
         database: &str,
-        policy: &Policy,
+        policy: &PolicySchema,
         (name, fields): (&str, &[(String, String)]),
     ) -> Option<String> {
         let (field, _) = fields.first()?;
@@ -69,22 +70,22 @@ impl Examination<'_> {
             quote_ident(database),
             quote_ident(&policy.name)
         );
-        let end = self.instant - self.instant.rem_euclid(HOUR);
-        let last = i64::try_from(options.last.as_nanos()).unwrap_or(i64::MAX);
-        let kept = match policy.duration {
+        let end = self.cutoff - self.cutoff.rem_euclid(HOUR);
+        let lookback = i64::try_from(options.lookback.as_nanos()).unwrap_or(i64::MAX);
+        let retained_since = match policy.duration {
             0 => i64::MIN,
-            duration => self.instant.saturating_sub(duration).saturating_add(HOUR),
+            duration => self.cutoff.saturating_sub(duration).saturating_add(HOUR),
         };
-        let start = end.saturating_sub(last).max(kept);
-        let hour = end.saturating_sub(HOUR).max(kept);
-        let since = match policy.duration {
+        let start = end.saturating_sub(lookback).max(retained_since);
+        let last_hour_start = end.saturating_sub(HOUR).max(retained_since);
+        let retention_filter = match policy.duration {
             0 => String::new(),
-            _ => format!(" WHERE time >= {kept}"),
+            _ => format!(" WHERE time >= {retained_since}"),
         };
         Some(format!(
             "SELECT count(*) {from} WHERE time >= {start} AND time < {end} GROUP BY time(1h) fill(none); \
-             SELECT count({field}) {from} WHERE time >= {hour} AND time < {end} GROUP BY * SLIMIT {SERIES_MAX}; \
-             SELECT first({field}) {from}{since}; SELECT last({field}) {from}{since}"
+             SELECT count({field}) {from} WHERE time >= {last_hour_start} AND time < {end} GROUP BY * SLIMIT {MAX_SERIES}; \
+             SELECT first({field}) {from}{retention_filter}; SELECT last({field}) {from}{retention_filter}"
         ))
     }
 }

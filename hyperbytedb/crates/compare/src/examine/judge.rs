@@ -3,29 +3,30 @@
 
 use serde_json::Value;
 
-use super::question::Question;
-use super::{NoReply, Side};
-use crate::difference::{Difference, Kind};
-use crate::document::{Document, Series};
+use super::check::QueryCheck;
+use super::{RequestFailure, Side};
+use crate::difference::{Difference, DifferenceKind};
+use crate::document::{ResponseBody, Series};
 use crate::request::{Reply, Request};
 use crate::verdict::{Verdict, compare};
 
 /// `old` is `None` if there is no old server; the new one is then checked against the check's expectation.
 pub fn judge(
-    question: &Question,
-    old: Option<&Result<Reply, NoReply>>,
-    new: &Result<Reply, NoReply>,
+    check: &QueryCheck,
+    old: Option<&Result<Reply, RequestFailure>>,
+    new: &Result<Reply, RequestFailure>,
 ) -> Verdict {
     match (old, new) {
-        (_, Err(reason @ NoReply::Writes)) => Verdict::Skipped(reason.to_string()),
+        (_, Err(reason @ RequestFailure::WriteBlocked)) => Verdict::Skipped(reason.to_string()),
         (Some(Ok(old)), Ok(new)) => {
-            let verdict = compare(&question.request, old, new);
-            qualify(question, verdict, &[(Side::Old, old), (Side::New, new)])
+            let verdict = compare(&check.request, old, new);
+            refine_verdict(check, verdict, &[(Side::Old, old), (Side::New, new)])
         }
         (None, Ok(new)) => {
-            let unmet = question.expectation.unmet(new);
-            let verdict = unmet.map_or(Verdict::Same, |unmet| Verdict::Differs(vec![unmet]));
-            qualify(question, verdict, &[(Side::New, new)])
+            let mismatch = check.expectation.find_mismatch(new);
+            let verdict =
+                mismatch.map_or(Verdict::Same, |mismatch| Verdict::Differs(vec![mismatch]));
+            refine_verdict(check, verdict, &[(Side::New, new)])
         }
         (Some(Err(_)), Err(_)) => Verdict::BothFailed,
         (Some(Err(_)), Ok(_)) => Verdict::Unstable,
@@ -34,7 +35,7 @@ pub fn judge(
             let status = old.map_or(Value::Null, |old| old.status.into());
             let reason = format!("no response: {reason}").into();
             Verdict::Differs(vec![Difference::new(
-                Kind::Status,
+                DifferenceKind::Status,
                 "status",
                 status,
                 reason,
@@ -44,7 +45,7 @@ pub fn judge(
 }
 
 /// Replaces the result of a comparison if the responses had no content.
-fn qualify(question: &Question, verdict: Verdict, replies: &[(Side, &Reply)]) -> Verdict {
+fn refine_verdict(check: &QueryCheck, verdict: Verdict, replies: &[(Side, &Reply)]) -> Verdict {
     let errors: Vec<Option<String>> = replies
         .iter()
         .map(|(_, reply)| error_message(reply))
@@ -56,10 +57,12 @@ fn qualify(question: &Question, verdict: Verdict, replies: &[(Side, &Reply)]) ->
     if let Some(denied) = denied.filter(|_| !matches!(verdict, Verdict::Harmless(_))) {
         return denied;
     }
-    let all_failed = errors.iter().all(Option::is_some) && !question.expectation.is_error();
-    let request = &question.request;
+    let all_failed = errors.iter().all(Option::is_some) && !check.expectation.is_error();
+    let request = &check.request;
     match verdict {
-        Verdict::Differs(differences) if !(all_failed && differences.iter().all(is_wording)) => {
+        Verdict::Differs(differences)
+            if !(all_failed && differences.iter().all(is_error_text_difference)) =>
+        {
             Verdict::Differs(differences)
         }
         _ if all_failed => {
@@ -71,9 +74,12 @@ fn qualify(question: &Question, verdict: Verdict, replies: &[(Side, &Reply)]) ->
 }
 
 /// Returns true if both servers failed at the same statement, only with different messages or statuses.
-fn is_wording(difference: &Difference) -> bool {
+fn is_error_text_difference(difference: &Difference) -> bool {
     let both_failed = !difference.old.is_null() && !difference.new.is_null();
-    matches!(difference.kind, Kind::Error | Kind::Status) && both_failed
+    matches!(
+        difference.kind,
+        DifferenceKind::Error | DifferenceKind::Status
+    ) && both_failed
 }
 
 /// The verdict for a server that rejected doctor's own user. Its reason is the same for all queries, so that the report
@@ -94,9 +100,9 @@ pub fn access_denied(side: Side, status: u16, message: &str) -> Option<Verdict> 
 
 /// The error of a request, or of its first statement that failed.
 pub fn error_message(reply: &Reply) -> Option<String> {
-    match Document::of(reply) {
-        Document::Error(error) => Some(error),
-        Document::Results(results) => results.into_iter().find_map(|result| result.error),
+    match ResponseBody::parse(reply) {
+        ResponseBody::Error(error) => Some(error),
+        ResponseBody::Results(results) => results.into_iter().find_map(|result| result.error),
         _ => (reply.status >= 400).then(|| format!("HTTP status {}", reply.status)),
     }
 }
@@ -104,19 +110,19 @@ pub fn error_message(reply: &Reply) -> Option<String> {
 /// Returns true if a query succeeded and returned nothing but timestamps and nulls.
 fn is_empty(request: &Request, reply: &Reply) -> bool {
     let has_values = |series: &Series| {
-        let skipped = usize::from(series.columns.first().is_some_and(|name| name == "time"));
+        let time_columns = usize::from(series.columns.first().is_some_and(|name| name == "time"));
         let mut cells = series
             .values
             .iter()
-            .flat_map(|row| row.iter().skip(skipped));
+            .flat_map(|row| row.iter().skip(time_columns));
         cells.any(|cell| !cell.is_null())
     };
-    let is_query = request.statements().is_some() && request.is_reading();
+    let is_query = request.statements().is_some() && request.is_read_only();
     is_query
         && reply.status == 200
-        && match Document::of(reply) {
-            Document::Empty => true,
-            Document::Results(results) => results
+        && match ResponseBody::parse(reply) {
+            ResponseBody::Empty => true,
+            ResponseBody::Results(results) => results
                 .iter()
                 .all(|result| result.error.is_none() && !result.series.iter().any(has_values)),
             _ => false,

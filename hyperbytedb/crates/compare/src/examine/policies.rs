@@ -20,10 +20,10 @@ impl Examination<'_> {
         request: &Request,
         old: &Reply,
     ) -> Result<Option<Verdict>, ExamineError> {
-        let Some(narrowed) = in_default_policy(request, &self.schema) else {
+        let Some(narrowed) = with_default_policy(request, &self.schema) else {
             return Ok(None);
         };
-        let Ok(new) = self.sides.ask(Side::New, &narrowed)? else {
+        let Ok(new) = self.servers.send(Side::New, &narrowed)? else {
             return Ok(None);
         };
         // The original request, because a rule excuses missing series when a statement names a policy.
@@ -38,7 +38,7 @@ impl Examination<'_> {
 }
 
 /// The request with the default policy named in each `SHOW SERIES`. `None` if that changes nothing.
-fn in_default_policy(request: &Request, schema: &Schema) -> Option<Request> {
+fn with_default_policy(request: &Request, schema: &Schema) -> Option<Request> {
     let original = parse_query(&request.statements()?).ok()?;
     let mut query = original.clone();
     for statement in &mut query.statements {

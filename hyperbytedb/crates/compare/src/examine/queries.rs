@@ -5,26 +5,26 @@ use std::time::Duration;
 use influxql::ast::Statement;
 use influxql::{parse_expr, parse_query};
 
-use super::question::Question;
-use super::schema::{INTERNAL, reading_part};
-use super::{Examination, ExamineError, Options, Stage};
+use super::check::QueryCheck;
+use super::schema::{INTERNAL_DATABASE, select_without_into};
+use super::{Examination, ExamineError, ExamineOptions, Stage};
 use crate::request::Request;
-use crate::skipped::Skipped;
+use crate::skipped::SkippedInput;
 
 /// How far back continuous queries are computed again.
-const RECENT: Duration = Duration::from_secs(6 * 3600);
+const LOOKBACK: Duration = Duration::from_secs(6 * 3600);
 
 impl Examination<'_> {
-    pub(super) fn ask_continuous_queries(&mut self) -> Result<(), ExamineError> {
-        let mut questions = Vec::new();
-        let start = self.instant - RECENT.as_nanos() as i64;
+    pub(super) fn check_continuous_queries(&mut self) -> Result<(), ExamineError> {
+        let mut checks = Vec::new();
+        let start = self.cutoff - LOOKBACK.as_nanos() as i64;
         for (database, name, text) in self.schema.continuous_queries.clone() {
             let name = format!("continuous query {database}.{name}");
-            let range = parse_expr(&format!("time >= {start} AND time < {}", self.instant));
-            let (Some(mut select), Ok(range)) = (reading_part(&text), range) else {
+            let range = parse_expr(&format!("time >= {start} AND time < {}", self.cutoff));
+            let (Some(mut select), Ok(range)) = (select_without_into(&text), range) else {
                 self.skip(
                     Stage::Queries,
-                    Skipped::new(name, text, "it cannot be parsed"),
+                    SkippedInput::new(name, text, "it cannot be parsed"),
                 );
                 continue;
             };
@@ -33,28 +33,31 @@ impl Examination<'_> {
                 None => Some(range),
             };
             let request = Request::query(&database, "ns", &select.to_string());
-            questions.push(Question {
-                meaning: "The new server would compute different values.".to_string(),
-                ..Question::new(Stage::Queries, name, request)
+            checks.push(QueryCheck {
+                impact: "The new server would compute different values.".to_string(),
+                ..QueryCheck::new(Stage::Queries, name, request)
             });
         }
-        self.ask_all(questions)
+        self.run_checks(checks)
     }
 
-    pub(super) fn replay_access_log(&mut self, options: &Options) -> Result<(), ExamineError> {
+    pub(super) fn replay_access_log(
+        &mut self,
+        options: &ExamineOptions,
+    ) -> Result<(), ExamineError> {
         let Some(log) = &options.access_log else {
             return Ok(());
         };
-        let first = self.findings.len();
+        let start_index = self.findings.len();
         for skipped in &log.skipped {
             self.skip(Stage::Queries, skipped.clone());
         }
         let (deferred, queries): (Vec<_>, Vec<_>) = log
             .queries
             .iter()
-            .partition(|logged| comes_last(&logged.request));
-        for (count, what) in [
-            (log.writes, "change data or the schema"),
+            .partition(|logged| lists_deferred_objects(&logged.request));
+        for (count, action) in [
+            (log.write_count, "change data or the schema"),
             (
                 deferred.iter().map(|logged| logged.count).sum(),
                 "list continuous queries or subscriptions, which are migrated last",
@@ -62,33 +65,33 @@ impl Examination<'_> {
         ] {
             if count > 0 {
                 self.notes.push(format!(
-                    "access log: requests that {what} are not replayed ({count})"
+                    "access log: requests that {action} are not replayed ({count})"
                 ));
             }
         }
-        let questions = queries.into_iter().map(|logged| Question {
-            meaning: "The client that sends this query would get a different result.".to_string(),
-            ..Question::new(
+        let checks = queries.into_iter().map(|logged| QueryCheck {
+            impact: "The client that sends this query would get a different result.".to_string(),
+            ..QueryCheck::new(
                 Stage::Queries,
                 format!("access log, {} ×", logged.count),
                 logged.request.clone(),
             )
         });
-        self.replay(questions.collect())?;
-        self.require_comparison(first, "no query of the access log was compared");
+        self.replay(checks.collect())?;
+        self.require_comparison(start_index, "no query of the access log was compared");
         Ok(())
     }
 
     /// Sends queries that come from the user, except those that read a database which is not examined.
-    pub(super) fn replay(&mut self, questions: Vec<Question>) -> Result<(), ExamineError> {
-        let mut examined = Vec::new();
-        for question in questions {
-            match self.schema.ignored_database(&question.request) {
-                None => examined.push(question),
-                Some(INTERNAL) => {
-                    let query = question.request.statements().unwrap_or_default();
+    pub(super) fn replay(&mut self, checks: Vec<QueryCheck>) -> Result<(), ExamineError> {
+        let mut selected_checks = Vec::new();
+        for check in checks {
+            match self.schema.ignored_database(&check.request) {
+                None => selected_checks.push(check),
+                Some(INTERNAL_DATABASE) => {
+                    let query = check.request.statements().unwrap_or_default();
                     let reason = "it reads _internal, which HyperbyteDB does not have; its metrics are at /metrics";
-                    self.skip(question.stage, Skipped::new(question.name, query, reason));
+                    self.skip(check.stage, SkippedInput::new(check.name, query, reason));
                 }
                 Some(database) => {
                     let note = format!(
@@ -100,22 +103,22 @@ impl Examination<'_> {
                 }
             }
         }
-        self.ask_all(examined)
+        self.run_checks(selected_checks)
     }
 }
 
 /// Returns true if the request lists objects that are migrated last, after the old server is stopped.
-fn comes_last(request: &Request) -> bool {
+fn lists_deferred_objects(request: &Request) -> bool {
     let statements = request
         .statements()
         .and_then(|text| parse_query(&text).ok());
     statements.is_some_and(|query| {
-        let is_such = |statement: &Statement| {
+        let is_deferred_list = |statement: &Statement| {
             matches!(
                 statement,
                 Statement::ShowContinuousQueries | Statement::ShowSubscriptions
             )
         };
-        query.statements.iter().any(is_such)
+        query.statements.iter().any(is_deferred_list)
     })
 }

@@ -7,26 +7,26 @@ use influxql::{parse_duration, parse_query, parse_statement, quote_ident};
 use regex::Regex;
 use serde_json::Value;
 
+use super::check::Finding;
 use super::judge::access_denied;
-use super::question::Finding;
-use super::{Examination, ExamineError, Options, SCRATCH, Side, Stage};
-use crate::difference::{Difference, Kind};
-use crate::document::Document;
+use super::{Examination, ExamineError, ExamineOptions, SCRATCH_PREFIX, Side, Stage};
+use crate::difference::{Difference, DifferenceKind};
+use crate::document::ResponseBody;
 use crate::request::Request;
 use crate::verdict::Verdict;
 
 /// InfluxDB's database of counters about itself.
-pub const INTERNAL: &str = "_internal";
+pub const INTERNAL_DATABASE: &str = "_internal";
 /// The subscription by which an old server copies new points to its successor.
-const COPYING: &str = "hyperbytedb";
-const BRING: &str = "Copy it with `hyperbytedb migrate run`.";
+const SHADOW_SUBSCRIPTION: &str = "hyperbytedb";
+const MIGRATE_ADVICE: &str = "Copy it with `hyperbytedb migrate run`.";
 /// Points may expire while they are compared.
-const EXPIRING: i64 = 3600 * 1_000_000_000;
+const EXPIRY_MARGIN: i64 = 3600 * 1_000_000_000;
 
 /// The databases of a server.
 #[derive(Debug, Clone, Default)]
 pub struct Schema {
-    pub databases: BTreeMap<String, Database>,
+    pub databases: BTreeMap<String, DatabaseSchema>,
     /// The databases that are not examined: `_internal`, and those that the user did not select.
     pub ignored_databases: Vec<String>,
     /// Database, name and text.
@@ -34,14 +34,14 @@ pub struct Schema {
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct Database {
-    pub policies: Vec<Policy>,
+pub struct DatabaseSchema {
+    pub policies: Vec<PolicySchema>,
     /// The names of tags by measurement.
     pub tags: BTreeMap<String, Vec<String>>,
 }
 
 #[derive(Debug, Clone)]
-pub struct Policy {
+pub struct PolicySchema {
     pub name: String,
     pub is_default: bool,
     /// In nanoseconds; 0 means infinite.
@@ -51,19 +51,19 @@ pub struct Policy {
 }
 
 /// Why a statement returned no rows.
-pub struct Failure {
+pub struct QueryFailure {
     /// 0 without a response.
     status: u16,
     message: String,
 }
 
 /// A row of a result: its series, and its cells by column.
-pub struct Row {
+pub struct ResultRow {
     pub series: String,
     cells: BTreeMap<String, Value>,
 }
 
-impl Row {
+impl ResultRow {
     pub fn text(&self, column: &str) -> &str {
         self.cells
             .get(column)
@@ -79,17 +79,17 @@ impl Row {
 impl Schema {
     /// The time up to which points that statements read may have expired. `None` if their policies are infinite.
     #[must_use]
-    pub fn kept_since(&self, database: &str, statements: &str, instant: i64) -> Option<i64> {
+    pub fn retained_since(&self, database: &str, statements: &str, cutoff: i64) -> Option<i64> {
         let query = parse_query(statements).ok()?;
-        let read = measurements(&query);
-        let durations = read.iter().filter_map(|measurement| {
+        let sources = source_measurements(&query);
+        let durations = sources.iter().filter_map(|measurement| {
             let database = measurement.database.as_deref().unwrap_or(database);
             let policy = measurement.retention_policy.as_deref();
             let policy = self.databases.get(database)?.policy(policy);
             Some(policy?.duration).filter(|duration| *duration > 0)
         });
-        let since = instant.saturating_sub(durations.min()?);
-        Some(since.saturating_add(EXPIRING))
+        let since = cutoff.saturating_sub(durations.min()?);
+        Some(since.saturating_add(EXPIRY_MARGIN))
     }
 
     /// The databases in which a measurement exists, in the retention policy that it names.
@@ -99,7 +99,7 @@ impl Schema {
             MeasurementName::Regex(pattern) => Regex::new(pattern).ok(),
             _ => None,
         };
-        let has_measurement = |policy: &Policy| match (&measurement.name, &pattern) {
+        let has_measurement = |policy: &PolicySchema| match (&measurement.name, &pattern) {
             (MeasurementName::Name(name), _) => policy.fields.contains_key(name),
             (_, Some(pattern)) => policy.fields.keys().any(|name| pattern.is_match(name)),
             _ => false,
@@ -108,7 +108,7 @@ impl Schema {
             let is_named = measurement
                 .database
                 .as_ref()
-                .is_none_or(|wanted| wanted == *name);
+                .is_none_or(|qualifier| qualifier == *name);
             let policy = database.policy(measurement.retention_policy.as_deref());
             is_named && policy.is_some_and(has_measurement)
         });
@@ -120,7 +120,7 @@ impl Schema {
     pub fn ignored_database(&self, request: &Request) -> Option<&str> {
         let query = parse_query(&request.statements()?).unwrap_or_default();
         let default = request.parameter("db");
-        let sources = measurements(&query);
+        let sources = source_measurements(&query);
         let mut names: Vec<Option<&String>> = sources
             .iter()
             .map(|source| source.database.as_ref().or(default.as_ref()))
@@ -135,9 +135,9 @@ impl Schema {
     }
 }
 
-impl Database {
+impl DatabaseSchema {
     /// The retention policy of this name, or the default one.
-    pub fn policy(&self, name: Option<&str>) -> Option<&Policy> {
+    pub fn policy(&self, name: Option<&str>) -> Option<&PolicySchema> {
         self.policies.iter().find(|policy| match name {
             Some(name) => policy.name == name,
             None => policy.is_default,
@@ -147,7 +147,7 @@ impl Database {
 
 /// A list that both servers have.
 #[derive(Clone, Copy)]
-struct List<'a> {
+struct SchemaListing<'a> {
     name: &'a str,
     statement: &'a str,
     /// The column that names a row.
@@ -158,19 +158,20 @@ struct List<'a> {
     advice: &'a str,
 }
 
-impl List<'_> {
+impl SchemaListing<'_> {
     /// Each row of `old` must be in `new`.
-    fn compare(&self, old: &[Row], new: &[Row]) -> Verdict {
+    fn compare(&self, old: &[ResultRow], new: &[ResultRow]) -> Verdict {
         if old.is_empty() {
             return Verdict::Empty;
         }
-        let new: BTreeMap<&str, &Row> = new.iter().map(|row| (row.text(self.key), row)).collect();
+        let new: BTreeMap<&str, &ResultRow> =
+            new.iter().map(|row| (row.text(self.key), row)).collect();
         let mut differences = Vec::new();
         for row in old {
             let key = row.text(self.key);
             let Some(other) = new.get(key) else {
                 differences.push(Difference::new(
-                    Kind::MissingRow,
+                    DifferenceKind::MissingRow,
                     key,
                     key.into(),
                     Value::Null,
@@ -181,7 +182,7 @@ impl List<'_> {
                 let (old, new) = (row.cell(column), other.cell(column));
                 if old != new {
                     let path = format!("{key}.{column}");
-                    differences.push(Difference::new(Kind::Value, &path, old, new));
+                    differences.push(Difference::new(DifferenceKind::Value, &path, old, new));
                 }
             }
         }
@@ -195,23 +196,23 @@ impl List<'_> {
 
 impl Examination<'_> {
     /// Runs a statement and returns its rows or its failure.
-    pub(super) fn rows(
+    pub(super) fn query_rows(
         &mut self,
         side: Side,
         database: &str,
         statement: &str,
-    ) -> Result<Result<Vec<Row>, Failure>, ExamineError> {
-        let failure = |status, message| Ok(Err(Failure { status, message }));
+    ) -> Result<Result<Vec<ResultRow>, QueryFailure>, ExamineError> {
+        let failure = |status, message| Ok(Err(QueryFailure { status, message }));
         let reply = match self
-            .sides
-            .ask(side, &Request::query(database, "ns", statement))?
+            .servers
+            .send(side, &Request::query(database, "ns", statement))?
         {
             Ok(reply) => reply,
             Err(reason) => return failure(0, reason.to_string()),
         };
-        let results = match Document::of(&reply) {
-            Document::Results(results) => results,
-            Document::Error(error) => return failure(reply.status, error),
+        let results = match ResponseBody::parse(&reply) {
+            ResponseBody::Results(results) => results,
+            ResponseBody::Error(error) => return failure(reply.status, error),
             _ => {
                 return failure(
                     reply.status,
@@ -225,7 +226,7 @@ impl Examination<'_> {
         let series = results.into_iter().flat_map(|result| result.series);
         let rows = series.flat_map(|series| {
             let (name, columns) = (series.name, series.columns);
-            series.values.into_iter().map(move |row| Row {
+            series.values.into_iter().map(move |row| ResultRow {
                 series: name.clone(),
                 cells: columns.iter().cloned().zip(row).collect(),
             })
@@ -234,14 +235,14 @@ impl Examination<'_> {
     }
 
     /// Runs a statement whose failure aborts the examination.
-    pub(super) fn required_rows(
+    pub(super) fn query_required_rows(
         &mut self,
         side: Side,
         statement: &str,
-    ) -> Result<Vec<Row>, ExamineError> {
-        let rows = self.rows(side, "", statement)?;
+    ) -> Result<Vec<ResultRow>, ExamineError> {
+        let rows = self.query_rows(side, "", statement)?;
         let statement = statement.to_string();
-        rows.map_err(|failure| ExamineError::Refused {
+        rows.map_err(|failure| ExamineError::Rejected {
             side,
             statement,
             status: failure.status,
@@ -249,24 +250,24 @@ impl Examination<'_> {
         })
     }
 
-    pub(super) fn compare_schemas(&mut self, options: &Options) -> Result<(), ExamineError> {
+    pub(super) fn compare_schemas(&mut self, options: &ExamineOptions) -> Result<(), ExamineError> {
         self.schema = self.read_schema(options)?;
-        if !self.sides.has_old() {
+        if !self.servers.has_old() {
             return Ok(());
         }
         let names: Vec<String> = self.schema.databases.keys().cloned().collect();
-        let databases = List {
+        let databases = SchemaListing {
             name: "databases",
             statement: "SHOW DATABASES",
             key: "name",
             columns: &[],
-            advice: BRING,
+            advice: MIGRATE_ADVICE,
         };
         self.compare_sets(&databases, |row| {
             names.iter().any(|name| name == row.text("name"))
         })?;
         for database in &names {
-            let policies = List {
+            let policies = SchemaListing {
                 name: &format!("retention policies of {database}"),
                 statement: &format!("SHOW RETENTION POLICIES ON {}", quote_ident(database)),
                 columns: &["duration", "shardGroupDuration", "default"],
@@ -274,7 +275,7 @@ impl Examination<'_> {
             };
             self.compare_sets(&policies, |_| true)?;
         }
-        let users = List {
+        let users = SchemaListing {
             name: "users",
             statement: "SHOW USERS",
             key: "user",
@@ -283,38 +284,38 @@ impl Examination<'_> {
         };
         self.compare_sets(&users, |_| true)?;
         let old = self
-            .rows(Side::Old, "", users.statement)?
+            .query_rows(Side::Old, "", users.statement)?
             .unwrap_or_default();
         let new = self
-            .rows(Side::New, "", users.statement)?
+            .query_rows(Side::New, "", users.statement)?
             .unwrap_or_default();
-        let mut both = old.iter().map(|row| row.text("user")).collect::<Vec<_>>();
-        both.retain(|name| new.iter().any(|row| row.text("user") == *name));
-        for user in both {
-            let rights = List {
+        let mut common_users = old.iter().map(|row| row.text("user")).collect::<Vec<_>>();
+        common_users.retain(|name| new.iter().any(|row| row.text("user") == *name));
+        for user in common_users {
+            let grants = SchemaListing {
                 name: &format!("privileges of {user}"),
                 statement: &format!("SHOW GRANTS FOR {}", quote_ident(user)),
                 key: "database",
                 columns: &["privilege"],
                 ..users
             };
-            self.compare_sets(&rights, |row| {
+            self.compare_sets(&grants, |row| {
                 names.iter().any(|name| name == row.text("database"))
             })?;
         }
-        self.note_what_comes_last()
+        self.report_deferred_objects()
     }
 
-    fn read_schema(&mut self, options: &Options) -> Result<Schema, ExamineError> {
-        let side = self.sides.leading();
+    fn read_schema(&mut self, options: &ExamineOptions) -> Result<Schema, ExamineError> {
+        let side = self.servers.reference_side();
         let mut schema = Schema::default();
-        for row in self.required_rows(side, "SHOW DATABASES")? {
+        for row in self.query_required_rows(side, "SHOW DATABASES")? {
             let name = row.text("name");
-            let is_wanted = match options.databases.is_empty() {
-                true => name != INTERNAL && !name.starts_with(SCRATCH),
-                false => options.databases.iter().any(|wanted| wanted == name),
+            let is_selected = match options.databases.is_empty() {
+                true => name != INTERNAL_DATABASE && !name.starts_with(SCRATCH_PREFIX),
+                false => options.databases.iter().any(|selected| selected == name),
             };
-            if is_wanted {
+            if is_selected {
                 let database = self.read_database(side, name)?;
                 schema.databases.insert(name.to_string(), database);
             } else {
@@ -322,19 +323,19 @@ impl Examination<'_> {
             }
         }
         // The new server may have more databases, as in the comparison of the schemas.
-        for row in self.required_rows(Side::New, "SHOW DATABASES")? {
+        for row in self.query_required_rows(Side::New, "SHOW DATABASES")? {
             let name = row.text("name").to_string();
             if !schema.databases.contains_key(&name) && !schema.ignored_databases.contains(&name) {
                 schema.ignored_databases.push(name);
             }
         }
-        let mut wanted = options.databases.iter();
-        if let Some(name) = wanted.find(|name| !schema.databases.contains_key(*name)) {
+        let mut selected = options.databases.iter();
+        if let Some(name) = selected.find(|name| !schema.databases.contains_key(*name)) {
             let name = name.clone();
-            return Err(ExamineError::NoDatabase { side, name });
+            return Err(ExamineError::DatabaseNotFound { side, name });
         }
         let queries = self
-            .rows(side, "", "SHOW CONTINUOUS QUERIES")?
+            .query_rows(side, "", "SHOW CONTINUOUS QUERIES")?
             .unwrap_or_default();
         let queries = queries
             .iter()
@@ -351,10 +352,12 @@ impl Examination<'_> {
         Ok(schema)
     }
 
-    fn read_database(&mut self, side: Side, name: &str) -> Result<Database, ExamineError> {
+    fn read_database(&mut self, side: Side, name: &str) -> Result<DatabaseSchema, ExamineError> {
         let quoted = quote_ident(name);
-        let mut database = Database::default();
-        for row in self.required_rows(side, &format!("SHOW RETENTION POLICIES ON {quoted}"))? {
+        let mut database = DatabaseSchema::default();
+        for row in
+            self.query_required_rows(side, &format!("SHOW RETENTION POLICIES ON {quoted}"))?
+        {
             let name = row.text("name").to_string();
             // Without FROM, InfluxDB lists the fields of the default policy.
             let statement = format!(
@@ -362,21 +365,21 @@ impl Examination<'_> {
                 quote_ident(&name)
             );
             let mut fields: BTreeMap<String, Vec<(String, String)>> = BTreeMap::new();
-            for row in self.required_rows(side, &statement)? {
+            for row in self.query_required_rows(side, &statement)? {
                 let field = (
                     row.text("fieldKey").to_string(),
                     row.text("fieldType").to_string(),
                 );
                 fields.entry(row.series).or_default().push(field);
             }
-            database.policies.push(Policy {
+            database.policies.push(PolicySchema {
                 name,
                 is_default: row.cell("default") == Value::Bool(true),
                 duration: parse_duration(row.text("duration")).unwrap_or_default(),
                 fields,
             });
         }
-        for row in self.required_rows(side, &format!("SHOW TAG KEYS ON {quoted}"))? {
+        for row in self.query_required_rows(side, &format!("SHOW TAG KEYS ON {quoted}"))? {
             let tag = row.text("tagKey").to_string();
             database.tags.entry(row.series).or_default().push(tag);
         }
@@ -386,23 +389,23 @@ impl Examination<'_> {
     /// Compares two lists row by row, whatever their order.
     fn compare_sets(
         &mut self,
-        list: &List,
-        is_examined: impl Fn(&Row) -> bool,
+        listing: &SchemaListing,
+        is_examined: impl Fn(&ResultRow) -> bool,
     ) -> Result<(), ExamineError> {
-        let old = self.rows(Side::Old, "", list.statement)?;
-        let new = self.rows(Side::New, "", list.statement)?;
+        let old = self.query_rows(Side::Old, "", listing.statement)?;
+        let new = self.query_rows(Side::New, "", listing.statement)?;
         let denied =
-            |side, failure: &Failure| access_denied(side, failure.status, &failure.message);
+            |side, failure: &QueryFailure| access_denied(side, failure.status, &failure.message);
         let verdict = match (old, new) {
             (Ok(mut old), Ok(new)) => {
                 old.retain(is_examined);
-                list.compare(&old, &new)
+                listing.compare(&old, &new)
             }
             (Ok(_), Err(failure)) => denied(Side::New, &failure).unwrap_or_else(|| {
                 let error = failure.message.into();
                 Verdict::Differs(vec![Difference::new(
-                    Kind::Error,
-                    list.name,
+                    DifferenceKind::Error,
+                    listing.name,
                     Value::Null,
                     error,
                 )])
@@ -411,40 +414,43 @@ impl Examination<'_> {
                 Verdict::Refused(format!("the old server: {}", failure.message))
             }),
         };
-        let (name, statement) = (list.name.to_string(), list.statement.to_string());
+        let (name, statement) = (listing.name.to_string(), listing.statement.to_string());
         self.findings.push(Finding {
-            meaning: "Part of the schema is missing on the new server.".to_string(),
-            advice: list.advice.to_string(),
+            impact: "Part of the schema is missing on the new server.".to_string(),
+            advice: listing.advice.to_string(),
             ..Finding::untimed(Stage::Schema, name, statement, verdict)
         });
         Ok(())
     }
 
     /// Continuous queries and subscriptions must not run on both servers, so the new one gets them at the end.
-    fn note_what_comes_last(&mut self) -> Result<(), ExamineError> {
-        for (what, statement) in [
+    fn report_deferred_objects(&mut self) -> Result<(), ExamineError> {
+        for (object_kind, statement) in [
             ("continuous queries", "SHOW CONTINUOUS QUERIES"),
             ("subscriptions", "SHOW SUBSCRIPTIONS"),
         ] {
             let lists = (
-                self.rows(Side::Old, "", statement)?,
-                self.rows(Side::New, "", statement)?,
+                self.query_rows(Side::Old, "", statement)?,
+                self.query_rows(Side::New, "", statement)?,
             );
             let (Ok(old), Ok(new)) = lists else { continue };
-            let names = |rows: &[Row]| -> Vec<String> {
-                let own = rows.iter().filter(|row| row.text("name") != COPYING);
-                own.map(|row| format!("{}.{}", row.series, row.text("name")))
+            let names = |rows: &[ResultRow]| -> Vec<String> {
+                let user_defined = rows
+                    .iter()
+                    .filter(|row| row.text("name") != SHADOW_SUBSCRIPTION);
+                user_defined
+                    .map(|row| format!("{}.{}", row.series, row.text("name")))
                     .collect()
             };
-            let there = names(&new);
+            let migrated = names(&new);
             let missing: Vec<String> = names(&old)
                 .into_iter()
-                .filter(|name| !there.contains(name))
+                .filter(|name| !migrated.contains(name))
                 .collect();
             if !missing.is_empty() {
                 let list = missing.join(", ");
                 self.notes.push(format!(
-                    "`hyperbytedb migrate finish` will create these {what} on the new server: {list}"
+                    "`hyperbytedb migrate finish` will create these {object_kind} on the new server: {list}"
                 ));
             }
         }
@@ -454,10 +460,10 @@ impl Examination<'_> {
 
 /// The measurements that statements read, those of subqueries included.
 #[must_use]
-pub fn measurements(query: &Query) -> Vec<&Measurement> {
-    let mut left: Vec<&Source> = Vec::new();
+pub fn source_measurements(query: &Query) -> Vec<&Measurement> {
+    let mut pending: Vec<&Source> = Vec::new();
     for statement in &query.statements {
-        left.extend(match statement {
+        pending.extend(match statement {
             Statement::Select(select) => &select.sources[..],
             Statement::ShowTagValues(values) => &values.show.sources,
             Statement::ShowTagKeys(keys) => &keys.show.sources,
@@ -465,19 +471,19 @@ pub fn measurements(query: &Query) -> Vec<&Measurement> {
             _ => &[],
         });
     }
-    let mut found = Vec::new();
-    while let Some(source) = left.pop() {
+    let mut measurements = Vec::new();
+    while let Some(source) = pending.pop() {
         match source {
-            Source::Measurement(measurement) => found.push(measurement),
-            Source::Subquery(inner) => left.extend(&inner.sources),
+            Source::Measurement(measurement) => measurements.push(measurement),
+            Source::Subquery(inner) => pending.extend(&inner.sources),
         }
     }
-    found
+    measurements
 }
 
 /// The statement of a continuous query without its target, which only reads.
 #[must_use]
-pub fn reading_part(query: &str) -> Option<SelectStatement> {
+pub fn select_without_into(query: &str) -> Option<SelectStatement> {
     match parse_statement(query) {
         Ok(Statement::CreateContinuousQuery(query)) => {
             let mut select = *query.select;

@@ -5,29 +5,29 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::access_log::LoggedQuery;
-use crate::difference::Kind;
+use crate::difference::DifferenceKind;
 use crate::report::Conclusion;
 use crate::verdict::Verdict;
 
 const NOW: i64 = 1_700_000_000_000_000_000;
 
-type Change = dyn FnMut(&Request, &mut Reply);
+type ReplyMutation = dyn FnMut(&Request, &mut Reply);
 
-/// A server with one database. `change` injects faults into its replies.
-struct Model {
-    asked: Vec<Request>,
-    change: Box<Change>,
+/// A server with one database. `mutate` injects faults into its replies.
+struct MockServer {
+    requests: Vec<Request>,
+    mutate: Box<ReplyMutation>,
 }
 
-impl Model {
-    fn new(change: impl FnMut(&Request, &mut Reply) + 'static) -> Self {
+impl MockServer {
+    fn new(mutate: impl FnMut(&Request, &mut Reply) + 'static) -> Self {
         Self {
-            asked: Vec::new(),
-            change: Box::new(change),
+            requests: Vec::new(),
+            mutate: Box::new(mutate),
         }
     }
 
-    fn sound() -> Self {
+    fn healthy() -> Self {
         Self::new(|_, _| {})
     }
 }
@@ -36,7 +36,7 @@ fn table(columns: &[&str], values: Value) -> Value {
     json!([{ "name": "m", "columns": columns, "values": values }])
 }
 
-fn answer(text: &str) -> Value {
+fn mock_series(text: &str) -> Value {
     let has = |part: &str| text.contains(part);
     match () {
         () if has("SHOW DATABASES") => table(&["name"], json!([["d"], ["_internal"]])),
@@ -52,9 +52,9 @@ fn answer(text: &str) -> Value {
     }
 }
 
-impl Server for Model {
-    fn ask(&mut self, request: &Request) -> Result<Reply, NoReply> {
-        self.asked.push(request.clone());
+impl Server for MockServer {
+    fn send(&mut self, request: &Request) -> Result<Reply, RequestFailure> {
+        self.requests.push(request.clone());
         let headers = [
             ("Content-Type", "application/json"),
             ("X-Influxdb-Version", "1.8.10"),
@@ -71,12 +71,13 @@ impl Server for Model {
             ..Reply::default()
         };
         if let Some(text) = request.statements() {
-            let results = json!({ "results": [{ "statement_id": 0, "series": answer(&text) }] });
+            let results =
+                json!({ "results": [{ "statement_id": 0, "series": mock_series(&text) }] });
             reply.body = results.to_string().into_bytes();
         }
-        (self.change)(request, &mut reply);
+        (self.mutate)(request, &mut reply);
         match reply.status {
-            0 => Err(NoReply::Silent("connection refused".to_string())),
+            0 => Err(RequestFailure::NoResponse("connection refused".to_string())),
             _ => Ok(reply),
         }
     }
@@ -84,47 +85,51 @@ impl Server for Model {
 
 /// A clock that advances only by sleeping.
 #[derive(Default)]
-struct Stopwatch {
-    waited: Duration,
-    waits: usize,
+struct FakeClock {
+    slept: Duration,
+    sleep_count: usize,
     /// Simulates a cancellation after this many sleeps.
-    stops_after: Option<usize>,
+    cancel_after: Option<usize>,
 }
 
-impl Surroundings for Stopwatch {
+impl Environment for FakeClock {
     fn now(&self) -> i64 {
-        NOW + self.waited.as_nanos() as i64
+        NOW + self.slept.as_nanos() as i64
     }
 
-    fn wait(&mut self, time: Duration) {
-        self.waited += time;
-        self.waits += 1;
+    fn sleep(&mut self, duration: Duration) {
+        self.slept += duration;
+        self.sleep_count += 1;
     }
 
-    fn is_stopped(&self) -> bool {
-        self.stops_after.is_some_and(|waits| self.waits > waits)
-    }
-}
-
-fn options(scratch: Option<&str>) -> Options {
-    Options {
-        scratch: scratch.map(str::to_string),
-        ..Options::default()
+    fn is_cancelled(&self) -> bool {
+        self.cancel_after
+            .is_some_and(|limit| self.sleep_count > limit)
     }
 }
 
-fn run(old: &mut Model, new: &mut Model, options: &Options) -> Report {
-    examine(Some(old), new, &mut Stopwatch::default(), options).unwrap()
+fn options(scratch: Option<&str>) -> ExamineOptions {
+    ExamineOptions {
+        scratch_database: scratch.map(str::to_string),
+        ..ExamineOptions::default()
+    }
 }
 
-fn writes(model: &Model) -> Vec<&str> {
-    let writes = model.asked.iter().filter(|request| !request.is_reading());
+fn run(old: &mut MockServer, new: &mut MockServer, options: &ExamineOptions) -> Report {
+    examine(Some(old), new, &mut FakeClock::default(), options).unwrap()
+}
+
+fn write_targets(server: &MockServer) -> Vec<&str> {
+    let writes = server
+        .requests
+        .iter()
+        .filter(|request| !request.is_read_only());
     writes.map(|request| &*request.target).collect()
 }
 
 #[test]
-fn equal_servers_are_the_same_and_nothing_is_written_unasked() {
-    let (mut old, mut new) = (Model::sound(), Model::sound());
+fn identical_servers_pass_without_writes() {
+    let (mut old, mut new) = (MockServer::healthy(), MockServer::healthy());
     let report = run(&mut old, &mut new, &options(None));
     assert_eq!(report.conclusion, Conclusion::Passed, "{report}");
     assert_eq!(
@@ -132,60 +137,66 @@ fn equal_servers_are_the_same_and_nothing_is_written_unasked() {
         report.findings.len()
     );
     assert!(report.total.same > 80, "{report}");
-    assert_eq!((writes(&old), writes(&new)), (vec![], vec![]));
+    assert_eq!((write_targets(&old), write_targets(&new)), (vec![], vec![]));
     let text = report.to_string();
     assert!(text.contains("You can switch"), "{text}");
     assert_eq!(report.verdict.len(), 3);
 }
 
 #[test]
-fn a_scratch_database_takes_all_writes_and_goes_when_the_user_stops() {
+fn scratch_database_is_dropped_even_when_cancelled() {
     // Returns the number of sleeps and the number of write requests.
-    let examined = |stops_after| {
-        let (mut old, mut new) = (Model::sound(), Model::sound());
-        let mut clock = Stopwatch {
-            stops_after,
-            ..Stopwatch::default()
+    let run_until = |cancel_after| {
+        let (mut old, mut new) = (MockServer::healthy(), MockServer::healthy());
+        let mut clock = FakeClock {
+            cancel_after,
+            ..FakeClock::default()
         };
         let options = options(Some("_doctor_1"));
         let report = examine(Some(&mut old), &mut new, &mut clock, &options).unwrap();
-        assert_eq!(report.is_complete, stops_after.is_none());
+        assert_eq!(report.is_complete, cancel_after.is_none());
         assert_eq!(
             report.verdict[1].contains("You can switch"),
             report.is_complete
         );
-        let writes = writes(&old);
-        assert_eq!(writes.len(), self::writes(&new).len());
-        let ends = [writes.first().copied(), writes.last().copied()];
-        let wanted = [
+        let writes = write_targets(&old);
+        assert_eq!(writes.len(), self::write_targets(&new).len());
+        let first_and_last = [writes.first().copied(), writes.last().copied()];
+        let expected = [
             "/query?q=CREATE+DATABASE+_doctor_1",
             "/query?q=DROP+DATABASE+_doctor_1",
         ];
-        assert!(writes.is_empty() || ends == wanted.map(Some), "{writes:?}");
-        (clock.waits, writes.len())
+        assert!(
+            writes.is_empty() || first_and_last == expected.map(Some),
+            "{writes:?}"
+        );
+        (clock.sleep_count, writes.len())
     };
-    let (waits, all) = examined(None);
-    let (_, some) = examined(Some(waits - 10));
-    assert!(all > some && some > 20, "{all} {some}");
-    assert_eq!(examined(Some(0)).1, 0);
+    let (sleep_count, total_writes) = run_until(None);
+    let (_, partial_writes) = run_until(Some(sleep_count - 10));
+    assert!(
+        total_writes > partial_writes && partial_writes > 20,
+        "{total_writes} {partial_writes}"
+    );
+    assert_eq!(run_until(Some(0)).1, 0);
 }
 
 #[test]
-fn the_old_server_is_asked_no_faster_than_agreed() {
-    let (mut old, mut new) = (Model::sound(), Model::sound());
-    let mut clock = Stopwatch::default();
-    let options = Options {
-        rate: 10,
-        ..Options::default()
+fn old_server_requests_respect_rate_limit() {
+    let (mut old, mut new) = (MockServer::healthy(), MockServer::healthy());
+    let mut clock = FakeClock::default();
+    let options = ExamineOptions {
+        rate_limit: 10,
+        ..ExamineOptions::default()
     };
     examine(Some(&mut old), &mut new, &mut clock, &options).unwrap();
-    let due = Duration::from_millis(100) * (old.asked.len() as u32 - 1);
-    assert_eq!(clock.waited, due);
+    let expected_sleep = Duration::from_millis(100) * (old.requests.len() as u32 - 1);
+    assert_eq!(clock.slept, expected_sleep);
 }
 
 #[test]
-fn a_fault_is_named_with_both_answers() {
-    let mut new = Model::new(|request, reply| {
+fn difference_report_shows_both_values() {
+    let mut new = MockServer::new(|request, reply| {
         if request
             .statements()
             .is_some_and(|text| text.contains("moving_average"))
@@ -194,7 +205,7 @@ fn a_fault_is_named_with_both_answers() {
             reply.body = text.into_bytes();
         }
     });
-    let report = run(&mut Model::sound(), &mut new, &options(None));
+    let report = run(&mut MockServer::healthy(), &mut new, &options(None));
     assert_eq!(report.total.different, 1);
     let text = report.to_string();
     for part in [
@@ -210,12 +221,12 @@ fn a_fault_is_named_with_both_answers() {
 
 /// For equal timestamps HyperbyteDB returns the larger value, but that must not excuse a wrong value.
 #[test]
-fn a_larger_last_value_is_harmless_only_if_each_series_agrees() {
-    for (is_wrong, different) in [(false, 0), (true, 1)] {
-        let mut new = Model::new(move |request, reply| {
+fn larger_last_value_is_harmless_only_if_series_match() {
+    for (is_faulty, expected_differences) in [(false, 0), (true, 1)] {
+        let mut new = MockServer::new(move |request, reply| {
             let text = request.statements().unwrap_or_default();
-            let is_apart = text.contains("*");
-            if text.contains("SELECT last(v) AS value") && (is_wrong || !is_apart) {
+            let is_per_series = text.contains("*");
+            if text.contains("SELECT last(v) AS value") && (is_faulty || !is_per_series) {
                 let text = String::from_utf8_lossy(&reply.body).replace("0.5", "0.75");
                 reply.body = text.into_bytes();
             }
@@ -224,23 +235,23 @@ fn a_larger_last_value_is_harmless_only_if_each_series_agrees() {
             request: Request::query("d", "ns", "SELECT last(v) AS value FROM m"),
             count: 1,
         };
-        let options = Options {
+        let options = ExamineOptions {
             access_log: Some(AccessLog {
                 queries: vec![logged],
                 ..AccessLog::default()
             }),
-            ..Options::default()
+            ..ExamineOptions::default()
         };
-        let report = run(&mut Model::sound(), &mut new, &options);
-        assert_eq!(report.total.different, different, "{report}");
-        assert_eq!(report.total.harmless, 1 - different, "{report}");
+        let report = run(&mut MockServer::healthy(), &mut new, &options);
+        assert_eq!(report.total.different, expected_differences, "{report}");
+        assert_eq!(report.total.harmless, 1 - expected_differences, "{report}");
     }
 }
 
 #[test]
-fn an_old_server_that_disagrees_with_itself_is_unstable() {
+fn varying_old_responses_are_unstable() {
     let mut count = 0;
-    let mut old = Model::new(move |request, reply| {
+    let mut old = MockServer::new(move |request, reply| {
         if request
             .statements()
             .is_some_and(|text| text.contains("spread("))
@@ -250,43 +261,43 @@ fn an_old_server_that_disagrees_with_itself_is_unstable() {
             reply.body = text.into_bytes();
         }
     });
-    let report = run(&mut old, &mut Model::sound(), &options(None));
+    let report = run(&mut old, &mut MockServer::healthy(), &options(None));
     assert_eq!((report.total.unstable, report.total.different), (1, 0));
     assert_eq!(report.conclusion, Conclusion::Inconclusive);
 }
 
 #[test]
-fn a_server_that_is_gone_ends_the_examination() {
-    let mut left = 100;
-    let mut new = Model::new(move |_, reply| {
-        left -= 1;
-        if left < 0 {
+fn unreachable_or_denying_server_aborts_examination() {
+    let mut remaining_requests = 100;
+    let mut new = MockServer::new(move |_, reply| {
+        remaining_requests -= 1;
+        if remaining_requests < 0 {
             reply.status = 0;
         }
     });
-    let mut clock = Stopwatch::default();
-    let ended = examine(
-        Some(&mut Model::sound()),
+    let mut clock = FakeClock::default();
+    let result = examine(
+        Some(&mut MockServer::healthy()),
         &mut new,
         &mut clock,
         &options(None),
     );
-    let error = ended.unwrap_err();
+    let error = result.unwrap_err();
     assert_eq!(
         error.to_string(),
         "the new server is unreachable: connection refused"
     );
-    let mut closed = Model::new(|_, reply| {
+    let mut unauthorized = MockServer::new(|_, reply| {
         reply.status = 401;
         reply.body = b"{\"error\":\"authorization failed\"}".to_vec();
     });
-    let ended = examine(
-        Some(&mut closed),
-        &mut Model::sound(),
+    let result = examine(
+        Some(&mut unauthorized),
+        &mut MockServer::healthy(),
         &mut clock,
         &options(None),
     );
-    let error = ended.unwrap_err().to_string();
+    let error = result.unwrap_err().to_string();
     assert!(
         error.starts_with("the old server rejected SHOW DATABASES: authorization failed"),
         "{error}"
@@ -294,18 +305,18 @@ fn a_server_that_is_gone_ends_the_examination() {
 }
 
 #[test]
-fn a_name_that_is_no_database_is_an_error() {
-    let options = Options {
+fn unknown_database_is_error() {
+    let options = ExamineOptions {
         databases: vec!["telegraph".to_string()],
-        ..Options::default()
+        ..ExamineOptions::default()
     };
-    let ended = examine(
-        Some(&mut Model::sound()),
-        &mut Model::sound(),
-        &mut Stopwatch::default(),
+    let result = examine(
+        Some(&mut MockServer::healthy()),
+        &mut MockServer::healthy(),
+        &mut FakeClock::default(),
         &options,
     );
-    let error = ended.unwrap_err().to_string();
+    let error = result.unwrap_err().to_string();
     assert!(
         error.starts_with("the old server has no database \"telegraph\""),
         "{error}"
@@ -313,13 +324,17 @@ fn a_name_that_is_no_database_is_an_error() {
 }
 
 #[test]
-fn missing_databases_and_points_say_what_brings_them() {
+fn missing_database_report_advises_migration() {
     let empty = |request: &Request, reply: &mut Reply| {
         if request.statements().is_some() {
             reply.body = b"{\"results\":[{\"statement_id\":0}]}".to_vec();
         }
     };
-    let report = run(&mut Model::sound(), &mut Model::new(empty), &options(None));
+    let report = run(
+        &mut MockServer::healthy(),
+        &mut MockServer::new(empty),
+        &options(None),
+    );
     assert_eq!(
         report.verdict[1],
         "Do not switch yet. The first difference is in \"databases\". Copy it with `hyperbytedb migrate run`."
@@ -329,15 +344,15 @@ fn missing_databases_and_points_say_what_brings_them() {
     };
     assert_eq!(
         (differences[0].kind, &*differences[0].path),
-        (Kind::MissingRow, "d")
+        (DifferenceKind::MissingRow, "d")
     );
 }
 
 #[test]
-fn one_server_alone_is_held_against_what_clients_expect() {
-    let asked = Rc::new(RefCell::new(0));
-    let count = Rc::clone(&asked);
-    let mut new = Model::new(move |request, reply| {
+fn single_server_is_checked_against_expectations() {
+    let request_count = Rc::new(RefCell::new(0));
+    let count = Rc::clone(&request_count);
+    let mut new = MockServer::new(move |request, reply| {
         if request.target.contains("epoch=ms")
             && request.statements().as_deref() == Some("SHOW measurements")
         {
@@ -345,16 +360,16 @@ fn one_server_alone_is_held_against_what_clients_expect() {
             reply.status = 500;
         }
     });
-    let options = Options {
+    let options = ExamineOptions {
         clients: vec!["grafana".to_string()],
-        ..Options::default()
+        ..ExamineOptions::default()
     };
-    let report = examine(None, &mut new, &mut Stopwatch::default(), &options).unwrap();
+    let report = examine(None, &mut new, &mut FakeClock::default(), &options).unwrap();
     let different = report
         .findings
         .iter()
-        .filter(|one| matches!(one.verdict, Verdict::Differs(_)));
-    let names: Vec<&str> = different.map(|one| &*one.name).collect();
+        .filter(|finding| matches!(finding.verdict, Verdict::Differs(_)));
+    let names: Vec<&str> = different.map(|finding| &*finding.name).collect();
     assert!(
         names.contains(&"Grafana 11.1: grafana-tests-its-source"),
         "{names:?}"
@@ -363,5 +378,5 @@ fn one_server_alone_is_held_against_what_clients_expect() {
         names.iter().all(|name| name.starts_with("Grafana")),
         "{names:?}"
     );
-    assert!(*asked.borrow() > 0);
+    assert!(*request_count.borrow() > 0);
 }

@@ -5,36 +5,36 @@
 use influxql::ast::{Expr, SelectStatement, Source, Statement, WildcardKind};
 use influxql::parse_query;
 
-use super::question::{Finding, Question};
+use super::check::{Finding, QueryCheck};
 use super::{Examination, ExamineError};
 use crate::request::Reply;
 use crate::verdict::Verdict;
 
 impl Examination<'_> {
     /// Runs a check. A difference that is harmless only if there are ties is verified with a second query.
-    pub(super) fn ask_surely(
+    pub(super) fn run_verified_check(
         &mut self,
-        question: &Question,
+        check: &QueryCheck,
     ) -> Result<(Finding, Option<Reply>), ExamineError> {
-        let (mut finding, old) = self.ask(question)?;
-        let is_supposed = match &finding.verdict {
-            Verdict::Harmless(rules) => rules.iter().any(|rule| rule.supposes_ties()),
+        let (mut finding, old) = self.run_check(check)?;
+        let assumes_ties = match &finding.verdict {
+            Verdict::Harmless(rules) => rules.iter().any(|rule| rule.assumes_ties()),
             _ => false,
         };
-        let text = question.request.statements().filter(|_| is_supposed);
-        if let Some(text) = text.and_then(|text| by_series(&text)) {
-            let apart = Question {
-                request: question.request.with_statements(&text),
-                ..question.clone()
+        let text = check.request.statements().filter(|_| assumes_ties);
+        if let Some(text) = text.and_then(|text| group_by_series(&text)) {
+            let per_series = QueryCheck {
+                request: check.request.with_statements(&text),
+                ..check.clone()
             };
-            let (apart, _) = self.ask(&apart)?;
-            if matches!(apart.verdict, Verdict::Differs(_)) {
-                finding.question = apart.question;
-                finding.verdict = apart.verdict;
+            let (per_series, _) = self.run_check(&per_series)?;
+            if matches!(per_series.verdict, Verdict::Differs(_)) {
+                finding.query = per_series.query;
+                finding.verdict = per_series.verdict;
             }
         }
         if let (Verdict::Differs(_), Some(old)) = (&finding.verdict, &old)
-            && let Some(verdict) = self.explain_by_policies(&question.request, old)?
+            && let Some(verdict) = self.explain_by_policies(&check.request, old)?
         {
             finding.verdict = verdict;
         }
@@ -43,24 +43,24 @@ impl Examination<'_> {
 }
 
 /// Rewrites the statements to group by series.
-fn by_series(text: &str) -> Option<String> {
+fn group_by_series(text: &str) -> Option<String> {
     let mut query = parse_query(text).ok()?;
     for statement in &mut query.statements {
         if let Statement::Select(select) = statement {
-            group(select);
+            group_by_all_tags(select);
         }
     }
     Some(query.to_string())
 }
 
-fn group(select: &mut SelectStatement) {
-    let all = Expr::Wildcard(WildcardKind::Any);
-    if !select.dimensions.contains(&all) {
-        select.dimensions.push(all);
+fn group_by_all_tags(select: &mut SelectStatement) {
+    let wildcard = Expr::Wildcard(WildcardKind::Any);
+    if !select.dimensions.contains(&wildcard) {
+        select.dimensions.push(wildcard);
     }
     for source in &mut select.sources {
         if let Source::Subquery(inner) = source {
-            group(inner);
+            group_by_all_tags(inner);
         }
     }
 }
@@ -70,8 +70,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_level_is_grouped_by_all_tags_once() {
-        for (text, wanted) in [
+    fn group_by_series_adds_one_wildcard_per_level() {
+        for (text, expected) in [
             (
                 "SELECT last(v) FROM m GROUP BY time(1m)",
                 "SELECT last(v) FROM m GROUP BY time(1m), *",
@@ -85,7 +85,7 @@ mod tests {
                 "SELECT sum(v) FROM (SELECT last(v) AS v FROM m GROUP BY h, *) GROUP BY *",
             ),
         ] {
-            assert_eq!(by_series(text).as_deref(), Some(wanted));
+            assert_eq!(group_by_series(text).as_deref(), Some(expected));
         }
     }
 }

@@ -5,19 +5,19 @@ use std::fmt::{self, Display, Formatter};
 
 use serde_json::Value;
 
-use super::{Report, queries};
+use super::{Report, format_query_count};
 use crate::examine::Finding;
 use crate::verdict::Verdict;
 
 /// The number of queries with differences that are printed.
-const DIFFERENT_MAX: usize = 20;
+const MAX_PRINTED_QUERIES: usize = 20;
 /// The number of differences that are printed for one query.
-const DIFFERENCES_MAX: usize = 3;
+const MAX_PRINTED_DIFFERENCES: usize = 3;
 /// The number of reasons for not comparing that are printed, and of queries for each.
-const REASONS_MAX: usize = 50;
-const EXAMPLES_MAX: usize = 10;
+const MAX_PRINTED_REASONS: usize = 50;
+const MAX_PRINTED_EXAMPLES: usize = 10;
 /// The longest printed value, in characters.
-const VALUE_LENGTH_MAX: usize = 160;
+const MAX_VALUE_CHARS: usize = 160;
 
 impl Display for Report {
     fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
@@ -33,7 +33,7 @@ impl Display for Report {
             writeln!(out)?;
         }
         for note in &self.notes {
-            writeln!(out, "note: {}", on_one_line(note))?;
+            writeln!(out, "note: {}", collapse_whitespace(note))?;
         }
         writeln!(out, "\n{}", self.verdict.join("\n"))
     }
@@ -41,7 +41,7 @@ impl Display for Report {
 
 impl Report {
     fn write_table(&self, out: &mut Formatter<'_>) -> fmt::Result {
-        let mut row = |stage: &str, cells: [String; 8], times: [String; 2]| {
+        let mut write_row = |stage: &str, cells: [String; 8], times: [String; 2]| {
             write!(out, "{stage:<10}")?;
             for (cell, width) in cells.iter().zip([7, 10, 11, 7, 9, 9, 10, 8]) {
                 write!(out, "{cell:>width$}")?;
@@ -59,7 +59,7 @@ impl Report {
             "FAILED",
         ];
         let times = ["OLD p50, p95 ms", "NEW p50, p95 ms"];
-        row("", columns.map(String::from), times.map(String::from))?;
+        write_row("", columns.map(String::from), times.map(String::from))?;
         for (stage, counts) in &self.stages {
             let cells = [
                 counts.same,
@@ -75,7 +75,7 @@ impl Report {
                 Some([median, p95]) => format!("{median:.1}, {p95:.1}"),
                 None => "-".to_string(),
             });
-            row(stage.name(), cells.map(|count| count.to_string()), times)?;
+            write_row(stage.name(), cells.map(|count| count.to_string()), times)?;
         }
         Ok(())
     }
@@ -88,28 +88,28 @@ impl Report {
                 Verdict::Differs(differences) => Some((finding, differences)),
                 _ => None,
             });
-        for (finding, differences) in different.take(DIFFERENT_MAX) {
+        for (finding, differences) in different.take(MAX_PRINTED_QUERIES) {
             writeln!(out, "\n{}", heading(finding))?;
             writeln!(
                 out,
                 "  {}",
-                truncated(&on_one_line(&finding.question), 4 * VALUE_LENGTH_MAX)
+                truncated(&collapse_whitespace(&finding.query), 4 * MAX_VALUE_CHARS)
             )?;
-            for difference in differences.iter().take(DIFFERENCES_MAX) {
+            for difference in differences.iter().take(MAX_PRINTED_DIFFERENCES) {
                 writeln!(
                     out,
                     "  {}: {}",
-                    on_one_line(&difference.path),
-                    difference.sentence
+                    collapse_whitespace(&difference.path),
+                    difference.description
                 )?;
                 writeln!(out, "    old: {}", format_value(&difference.old))?;
                 writeln!(out, "    new: {}", format_value(&difference.new))?;
             }
-            write_remainder(out, "  ", differences.len(), DIFFERENCES_MAX)?;
-            let advice = format!("{} {}", finding.meaning, finding.advice);
+            write_remainder(out, "  ", differences.len(), MAX_PRINTED_DIFFERENCES)?;
+            let advice = format!("{} {}", finding.impact, finding.advice);
             writeln!(out, "  {}", advice.trim())?;
         }
-        write_remainder(out, "\n", self.total.different, DIFFERENT_MAX)
+        write_remainder(out, "\n", self.total.different, MAX_PRINTED_QUERIES)
     }
 
     /// Lists the queries that could not be compared, grouped by the reason.
@@ -133,22 +133,26 @@ impl Report {
         }
         let mut groups: Vec<_> = groups.into_iter().collect();
         groups.sort_by_key(|(_, findings)| std::cmp::Reverse(findings.len()));
-        for ((label, reason), findings) in groups.iter().take(REASONS_MAX) {
-            let reason = truncated(&on_one_line(reason), 4 * VALUE_LENGTH_MAX);
-            writeln!(out, "\n{label} ({}): {reason}", queries(findings.len()))?;
-            for finding in findings.iter().take(EXAMPLES_MAX) {
+        for ((label, reason), findings) in groups.iter().take(MAX_PRINTED_REASONS) {
+            let reason = truncated(&collapse_whitespace(reason), 4 * MAX_VALUE_CHARS);
+            writeln!(
+                out,
+                "\n{label} ({}): {reason}",
+                format_query_count(findings.len())
+            )?;
+            for finding in findings.iter().take(MAX_PRINTED_EXAMPLES) {
                 writeln!(out, "  {}", heading(finding))?;
-                if !finding.question.is_empty() {
+                if !finding.query.is_empty() {
                     writeln!(
                         out,
                         "    {}",
-                        truncated(&on_one_line(&finding.question), VALUE_LENGTH_MAX)
+                        truncated(&collapse_whitespace(&finding.query), MAX_VALUE_CHARS)
                     )?;
                 }
             }
-            write_remainder(out, "  ", findings.len(), EXAMPLES_MAX)?;
+            write_remainder(out, "  ", findings.len(), MAX_PRINTED_EXAMPLES)?;
         }
-        write_remainder(out, "\n", groups.len(), REASONS_MAX)
+        write_remainder(out, "\n", groups.len(), MAX_PRINTED_REASONS)
     }
 
     fn write_rules(&self, out: &mut Formatter<'_>) -> fmt::Result {
@@ -156,15 +160,15 @@ impl Report {
         for finding in &self.findings {
             if let Verdict::Harmless(rules) = &finding.verdict {
                 for rule in rules {
-                    *counts.entry((rule.link(), rule.sentence)).or_default() += 1;
+                    *counts.entry((rule.link(), rule.description)).or_default() += 1;
                 }
             }
         }
         if !counts.is_empty() {
             writeln!(out, "\nharmless differences:")?;
         }
-        for ((link, sentence), count) in counts {
-            writeln!(out, "  {count} × {sentence} ({link})")?;
+        for ((link, description), count) in counts {
+            writeln!(out, "  {count} × {description} ({link})")?;
         }
         Ok(())
     }
@@ -174,33 +178,37 @@ fn write_remainder(
     out: &mut Formatter<'_>,
     prefix: &str,
     count: usize,
-    printed: usize,
+    limit: usize,
 ) -> fmt::Result {
-    match count.saturating_sub(printed) {
+    match count.saturating_sub(limit) {
         0 => Ok(()),
-        more => writeln!(out, "{prefix}and {more} more, which --json lists"),
+        omitted => writeln!(out, "{prefix}and {omitted} more, which --json lists"),
     }
 }
 
 fn heading(finding: &Finding) -> String {
-    format!("{}: {}", finding.stage.name(), on_one_line(&finding.name))
+    format!(
+        "{}: {}",
+        finding.stage.name(),
+        collapse_whitespace(&finding.name)
+    )
 }
 
 fn format_value(value: &Value) -> String {
     match value {
         Value::Null => "-".to_string(),
-        other => truncated(&other.to_string(), VALUE_LENGTH_MAX),
+        other => truncated(&other.to_string(), MAX_VALUE_CHARS),
     }
 }
 
-fn truncated(text: &str, characters: usize) -> String {
-    match text.char_indices().nth(characters) {
+fn truncated(text: &str, max_chars: usize) -> String {
+    match text.char_indices().nth(max_chars) {
         None => text.to_string(),
         Some((end, _)) => format!("{}…", &text[..end]),
     }
 }
 
 /// Names and statements may have several lines.
-pub fn on_one_line(text: &str) -> String {
+pub fn collapse_whitespace(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }

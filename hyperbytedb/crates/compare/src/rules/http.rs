@@ -2,16 +2,16 @@
 
 use serde_json::Value;
 
-use super::Rule;
-use crate::difference::{Difference, Kind};
-use crate::verdict::Asked;
+use super::HarmlessRule;
+use crate::difference::{Difference, DifferenceKind};
+use crate::verdict::Exchange;
 
 const NOT_EXECUTED: &str = "not executed";
 
-pub const RULES: &[Rule] = &[
-    Rule {
+pub const RULES: &[HarmlessRule] = &[
+    HarmlessRule {
         id: "paths-of-later-versions",
-        sentence: "Some endpoints exist only in InfluxDB 1.8 and later.",
+        description: "Some endpoints exist only in InfluxDB 1.8 and later.",
         explains: |_, difference| {
             let is_unknown = difference.old == "404 404 page not found";
             is_unknown
@@ -21,123 +21,141 @@ pub const RULES: &[Rule] = &[
                     .is_some_and(|new| new.starts_with('5'))
         },
     },
-    Rule {
+    HarmlessRule {
         id: "unknown-database",
-        sentence: "A user without privileges on a database cannot find out whether it exists.",
-        explains: |asked, difference| is_write(asked) && turns(difference, 404, 403),
+        description: "A user without privileges on a database cannot find out whether it exists.",
+        explains: |exchange, difference| {
+            is_write(exchange) && is_status_change(difference, 404, 403)
+        },
     },
-    Rule {
+    HarmlessRule {
         id: "password-in-error",
-        sentence: "Passwords are redacted in errors.",
+        description: "Passwords are redacted in errors.",
         explains: |_, difference| {
-            let is_hidden = difference
+            let is_redacted = difference
                 .new
                 .as_str()
                 .is_some_and(|text| text.contains("[REDACTED]"));
-            is_hidden && matches!(difference.kind, Kind::Error | Kind::Status)
+            is_redacted
+                && matches!(
+                    difference.kind,
+                    DifferenceKind::Error | DifferenceKind::Status
+                )
         },
     },
-    Rule {
+    HarmlessRule {
         id: "write-limits",
-        sentence: "Points outside FUTURE LIMIT and PAST LIMIT are rejected with the error text that stops clients from retrying.",
+        description: "Points outside FUTURE LIMIT and PAST LIMIT are rejected with the error text that stops clients from retrying.",
         explains: |_, difference| {
-            let has =
-                |value: &Value, words| value.as_str().is_some_and(|text| text.contains(words));
+            let contains =
+                |value: &Value, phrase| value.as_str().is_some_and(|text| text.contains(phrase));
             let outside = "outside retention policy";
-            has(&difference.old, outside)
-                && has(&difference.new, outside)
-                && has(&difference.new, "points beyond retention policy")
+            contains(&difference.old, outside)
+                && contains(&difference.new, outside)
+                && contains(&difference.new, "points beyond retention policy")
         },
     },
-    Rule {
+    HarmlessRule {
         id: "database-that-exists",
-        sentence: "CREATE DATABASE without SHARD DURATION does not conflict with the shard duration of an existing database.",
-        explains: |asked, difference| {
+        description: "CREATE DATABASE without SHARD DURATION does not conflict with the shard duration of an existing database.",
+        explains: |exchange, difference| {
             let conflicts = difference
                 .old
                 .as_str()
                 .is_some_and(|text| text.contains("conflicts"));
-            let creates = asked
+            let creates = exchange
                 .statements
-                .get(difference.statement)
-                .is_some_and(|one| one.to_string().starts_with("CREATE DATABASE"));
+                .get(difference.statement_index)
+                .is_some_and(|statement| statement.to_string().starts_with("CREATE DATABASE"));
             conflicts && creates && difference.new.is_null()
         },
     },
-    Rule {
+    HarmlessRule {
         id: "after-a-failed-statement",
-        sentence: "InfluxDB 1.6 returns \"not executed\" instead of the actual error in a multi-statement query.",
-        explains: |asked, difference| match difference.kind {
-            Kind::Error => difference.old == NOT_EXECUTED && difference.new.is_string(),
-            Kind::Statements => String::from_utf8_lossy(&asked.old.body).contains(NOT_EXECUTED),
+        description: "InfluxDB 1.6 returns \"not executed\" instead of the actual error in a multi-statement query.",
+        explains: |exchange, difference| match difference.kind {
+            DifferenceKind::Error => difference.old == NOT_EXECUTED && difference.new.is_string(),
+            DifferenceKind::Statements => {
+                String::from_utf8_lossy(&exchange.old.body).contains(NOT_EXECUTED)
+            }
             _ => false,
         },
     },
-    Rule {
+    HarmlessRule {
         id: "counters-for-admins",
-        sentence: "With authentication, /debug/vars requires an admin, since it lists all databases.",
-        explains: |asked, difference| {
-            let is_refused = turns(difference, 200, 401) || turns(difference, 200, 403);
-            is_refused && asked.request.path().ends_with("/debug/vars")
+        description: "With authentication, /debug/vars requires an admin, since it lists all databases.",
+        explains: |exchange, difference| {
+            let is_rejected =
+                is_status_change(difference, 200, 401) || is_status_change(difference, 200, 403);
+            is_rejected && exchange.request.path().ends_with("/debug/vars")
         },
     },
-    Rule {
+    HarmlessRule {
         id: "delete-of-two-measurements",
-        sentence: "A delete predicate with two measurements is rejected, since it can match no point.",
-        explains: |asked, difference| {
-            asked.request.path().ends_with("/api/v2/delete") && turns(difference, 204, 400)
+        description: "A delete predicate with two measurements is rejected, since it can match no point.",
+        explains: |exchange, difference| {
+            exchange.request.path().ends_with("/api/v2/delete")
+                && is_status_change(difference, 204, 400)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "lines-of-windows",
-        sentence: "InfluxDB rejects some lines with CRLF endings, and keeps part of the line ending in strings.",
-        explains: |asked, difference| {
-            let has_ends = asked.request.body.windows(2).any(|pair| pair == b"\r\n");
-            is_write(asked) && has_ends && turns(difference, 400, 204)
+        description: "InfluxDB rejects some lines with CRLF endings, and keeps part of the line ending in strings.",
+        explains: |exchange, difference| {
+            let has_crlf = exchange.request.body.windows(2).any(|pair| pair == b"\r\n");
+            is_write(exchange) && has_crlf && is_status_change(difference, 400, 204)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "unknown-encoding",
-        sentence: "A write in an encoding other than gzip is rejected instead of stored undecoded.",
-        explains: |asked, difference| is_write(asked) && is_status(&difference.new, 415),
+        description: "A write in an encoding other than gzip is rejected instead of stored undecoded.",
+        explains: |exchange, difference| is_write(exchange) && is_status(&difference.new, 415),
     },
-    Rule {
+    HarmlessRule {
         id: "bytes-that-are-not-utf-8",
-        sentence: "Lines with invalid UTF-8 are rejected, since no statement could refer to them.",
-        explains: |asked, difference| {
-            let is_text = std::str::from_utf8(&asked.request.body).is_ok();
-            is_write(asked) && !is_text && turns(difference, 204, 400)
+        description: "Lines with invalid UTF-8 are rejected, since no statement could refer to them.",
+        explains: |exchange, difference| {
+            let is_utf8 = std::str::from_utf8(&exchange.request.body).is_ok();
+            is_write(exchange) && !is_utf8 && is_status_change(difference, 204, 400)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "spaces-in-url",
-        sentence: "Unencoded spaces in a URL are part of the parameter value.",
-        explains: |asked, difference| {
-            asked.request.target.contains(' ') && turns(difference, 400, 200)
+        description: "Unencoded spaces in a URL are part of the parameter value.",
+        explains: |exchange, difference| {
+            exchange.request.target.contains(' ') && is_status_change(difference, 400, 200)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "semicolon-in-url",
-        sentence: "A semicolon in a URL is part of the parameter value; InfluxDB built with Go 1.16 or older treats it as a separator.",
-        explains: |asked, _| asked.request.target.contains(';'),
+        description: "A semicolon in a URL is part of the parameter value; InfluxDB built with Go 1.16 or older treats it as a separator.",
+        explains: |exchange, _| exchange.request.target.contains(';'),
     },
-    Rule {
+    HarmlessRule {
         id: "long-head",
-        sentence: "The size of the request line and headers has a configurable limit.",
+        description: "The size of the request line and headers has a configurable limit.",
         explains: |_, difference| is_status(&difference.new, 431),
     },
-    Rule {
+    HarmlessRule {
         id: "errors-of-http",
-        sentence: "HTTP protocol errors are also returned as JSON.",
-        explains: |asked, difference| {
-            let is_of_http = [400, 408, 414, 431, 505].contains(&asked.old.status);
-            let was_text = asked.old.header("content-type").starts_with("text/plain");
-            is_of_http && was_text && matches!(difference.kind, Kind::ContentType | Kind::Content)
+        description: "HTTP protocol errors are also returned as JSON.",
+        explains: |exchange, difference| {
+            let is_protocol_error = [400, 408, 414, 431, 505].contains(&exchange.old.status);
+            let was_text = exchange
+                .old
+                .header("content-type")
+                .starts_with("text/plain");
+            is_protocol_error
+                && was_text
+                && matches!(
+                    difference.kind,
+                    DifferenceKind::ContentType | DifferenceKind::Content
+                )
         },
     },
-    Rule {
+    HarmlessRule {
         id: "nesting",
-        sentence: "Very deeply nested statements are rejected.",
+        description: "Very deeply nested statements are rejected.",
         explains: |_, difference| {
             let is_deep =
                 |text: &str| text.contains("operators deep") || text.contains("subqueries");
@@ -146,8 +164,8 @@ pub const RULES: &[Rule] = &[
     },
 ];
 
-fn is_write(asked: &Asked) -> bool {
-    asked.request.path().ends_with("/write")
+fn is_write(exchange: &Exchange) -> bool {
+    exchange.request.path().ends_with("/write")
 }
 
 /// The values of a status difference start with the status code.
@@ -156,8 +174,8 @@ fn is_status(value: &Value, status: u16) -> bool {
     text.split(' ').next() == Some(&status.to_string())
 }
 
-fn turns(difference: &Difference, old: u16, new: u16) -> bool {
-    difference.kind == Kind::Status
+fn is_status_change(difference: &Difference, old: u16, new: u16) -> bool {
+    difference.kind == DifferenceKind::Status
         && is_status(&difference.old, old)
         && is_status(&difference.new, new)
 }

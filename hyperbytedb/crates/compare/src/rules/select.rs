@@ -4,17 +4,17 @@ use influxql::ast::{Expr, Fill, SelectStatement, Source, Statement};
 use influxql::{find_zone, split_condition, utc_offset};
 use serde_json::Value;
 
-use super::Rule;
-use crate::difference::{Difference, Kind};
+use super::HarmlessRule;
+use crate::difference::{Difference, DifferenceKind};
 use crate::number::is_close;
-use crate::verdict::Asked;
+use crate::verdict::Exchange;
 
 /// All larger floats are integral, so JSON shows them as integers.
-const WHOLE: f64 = 9_007_199_254_740_992.0;
-const NANOSECONDS: i64 = 1_000_000_000;
-const HOUR: i64 = 3600 * NANOSECONDS;
+const INTEGRAL_FLOAT_THRESHOLD: f64 = 9_007_199_254_740_992.0;
+const SECOND: i64 = 1_000_000_000;
+const HOUR: i64 = 3600 * SECOND;
 /// Functions whose result depends on the order of points with the same time.
-const IN_ORDER: [&str; 8] = [
+const ORDER_DEPENDENT_FUNCTIONS: [&str; 8] = [
     "cumulative_sum",
     "derivative",
     "difference",
@@ -25,35 +25,40 @@ const IN_ORDER: [&str; 8] = [
     "non_negative_difference",
 ];
 
-pub const RULES: &[Rule] = &[
-    Rule {
+pub const RULES: &[HarmlessRule] = &[
+    HarmlessRule {
         id: "float-sums",
-        sentence: "The order of float additions is unspecified, so the last digits of a sum may differ.",
-        explains: |asked, difference| {
-            let is_large = |value: &Value| value.as_f64().is_some_and(|value| value.abs() > WHOLE);
+        description: "The order of float additions is unspecified, so the last digits of a sum may differ.",
+        explains: |exchange, difference| {
+            let is_large = |value: &Value| {
+                value
+                    .as_f64()
+                    .is_some_and(|value| value.abs() > INTEGRAL_FLOAT_THRESHOLD)
+            };
             let is_near = match (&difference.old, &difference.new) {
                 (Value::Number(old), Value::Number(new)) => is_close(old, new),
                 _ => false,
             };
             is_near
                 && is_large(&difference.old)
-                && any(asked, difference, SelectStatement::has_call)
+                && any_select(exchange, difference, SelectStatement::has_call)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "expired-points",
-        sentence: "Points older than their retention policy are removed immediately, not when their whole shard has expired.",
-        explains: |asked, difference| {
-            let limit = asked.request.kept_since;
-            let time = nanoseconds(asked, &difference.row);
-            let is_of_rows = is_of_rows(difference) && any(asked, difference, |_| true);
-            is_of_rows && limit.zip(time).is_some_and(|(limit, time)| time <= limit)
+        description: "Points older than their retention policy are removed immediately, not when their whole shard has expired.",
+        explains: |exchange, difference| {
+            let limit = exchange.request.retained_since;
+            let time = to_nanoseconds(exchange, &difference.row_key);
+            let affects_rows =
+                is_row_difference(difference) && any_select(exchange, difference, |_| true);
+            affects_rows && limit.zip(time).is_some_and(|(limit, time)| time <= limit)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "slimit-over-shards",
-        sentence: "InfluxDB applies SLIMIT and SOFFSET to each shard group separately.",
-        explains: |asked, difference| {
+        description: "InfluxDB applies SLIMIT and SOFFSET to each shard group separately.",
+        explains: |exchange, difference| {
             let may_span_shards = |select: &SelectStatement| {
                 let range = split_condition(select.condition.as_ref(), 0, None);
                 // No shard group is shorter than an hour.
@@ -62,208 +67,221 @@ pub const RULES: &[Rule] = &[
             let is_limited = |select: &SelectStatement| {
                 select.slimit + select.soffset > 0 && may_span_shards(select)
             };
-            is_of_rows(difference) && any(asked, difference, is_limited)
+            is_row_difference(difference) && any_select(exchange, difference, is_limited)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "offset-without-limit",
-        sentence: "InfluxDB returns one row per group and shard group for OFFSET without LIMIT.",
-        explains: |asked, difference| {
+        description: "InfluxDB returns one row per group and shard group for OFFSET without LIMIT.",
+        explains: |exchange, difference| {
             let is_skipping = |select: &SelectStatement| select.offset > 0 && select.limit == 0;
-            is_of_rows(difference) && any(asked, difference, is_skipping)
+            is_row_difference(difference) && any_select(exchange, difference, is_skipping)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "offset-of-repeated-tag",
-        sentence: "InfluxDB skips rows twice when GROUP BY names a tag twice.",
-        explains: |asked, difference| {
-            let names_twice = |select: &SelectStatement| {
-                let mut others = select.dimensions.iter().enumerate();
-                select.offset > 0 && others.any(|(at, one)| select.dimensions[..at].contains(one))
+        description: "InfluxDB skips rows twice when GROUP BY names a tag twice.",
+        explains: |exchange, difference| {
+            let repeats_tag = |select: &SelectStatement| {
+                let mut dimensions = select.dimensions.iter().enumerate();
+                select.offset > 0
+                    && dimensions
+                        .any(|(index, dimension)| select.dimensions[..index].contains(dimension))
             };
-            is_of_rows(difference) && any(asked, difference, names_twice)
+            is_row_difference(difference) && any_select(exchange, difference, repeats_tag)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "abs-of-integers",
-        sentence: "InfluxDB 1.6 leaves negative integers negative in abs().",
-        explains: |asked, difference| {
+        description: "InfluxDB 1.6 leaves negative integers negative in abs().",
+        explains: |exchange, difference| {
             let (old, new) = (difference.old.as_i64(), difference.new.as_i64());
-            let is_turned = old
+            let is_negated = old
                 .zip(new)
                 .is_some_and(|(old, new)| old < 0 && old.checked_neg() == Some(new));
-            is_turned && calls(asked, difference, &["abs"])
+            is_negated && calls_any(exchange, difference, &["abs"])
         },
     },
-    Rule {
+    HarmlessRule {
         id: "offset-at-clock-change",
-        sentence: "At a daylight saving transition, InfluxDB up to 1.8.3 aligns time buckets with an offset differently.",
-        explains: |asked, difference| is_at_clock_change(asked, difference, true),
+        description: "At a daylight saving transition, InfluxDB up to 1.8.3 aligns time buckets with an offset differently.",
+        explains: |exchange, difference| is_at_clock_change(exchange, difference, true),
     },
-    Rule {
+    HarmlessRule {
         id: "clock-change",
-        sentence: "At a daylight saving transition, InfluxDB's time buckets depend on the sort order and the function.",
-        explains: |asked, difference| is_at_clock_change(asked, difference, false),
+        description: "At a daylight saving transition, InfluxDB's time buckets depend on the sort order and the function.",
+        explains: |exchange, difference| is_at_clock_change(exchange, difference, false),
     },
-    Rule {
+    HarmlessRule {
         id: "buckets-from-a-time",
-        sentence: "InfluxDB rejects a timestamp as the offset of GROUP BY time().",
-        explains: |asked, difference| {
-            let begins_at_text = |select: &SelectStatement| {
-                let offset = bucket(select).and_then(|arguments| arguments.get(1));
+        description: "InfluxDB rejects a timestamp as the offset of GROUP BY time().",
+        explains: |exchange, difference| {
+            let has_string_offset = |select: &SelectStatement| {
+                let offset = time_bucket_args(select).and_then(|arguments| arguments.get(1));
                 matches!(offset, Some(Expr::String(_)))
             };
-            only_old_fails(difference) && any(asked, difference, begins_at_text)
+            only_old_fails(difference) && any_select(exchange, difference, has_string_offset)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "fill-in-subquery",
-        sentence: "InfluxDB fills a bucket of a subquery several times when it groups by more tags.",
-        explains: |asked, difference| {
+        description: "InfluxDB fills a bucket of a subquery several times when it groups by more tags.",
+        explains: |exchange, difference| {
             let fills = |select: &SelectStatement| {
                 let inner = select.sources.iter().filter_map(|source| match source {
                     Source::Subquery(inner) => Some(inner),
                     Source::Measurement(_) => None,
                 });
                 inner.into_iter().any(|inner| {
-                    let more = inner.dimensions.len() > select.dimensions.len();
-                    more && !matches!(inner.fill, Fill::Null | Fill::None)
+                    let has_more_dimensions = inner.dimensions.len() > select.dimensions.len();
+                    has_more_dimensions && !matches!(inner.fill, Fill::Null | Fill::None)
                 })
             };
-            is_of_rows(difference) && any(asked, difference, fills)
+            is_row_difference(difference) && any_select(exchange, difference, fills)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "mean-overflow",
-        sentence: "The mean of integers is meaningless when their sum does not fit 64 bits.",
-        explains: |asked, difference| {
+        description: "The mean of integers is meaningless when their sum does not fit 64 bits.",
+        explains: |exchange, difference| {
             let (old, new) = (difference.old.as_f64(), difference.new.as_f64());
             let differs_by_overflow = old.zip(new).is_some_and(|(old, new)| {
                 // Sums that overflow differ by a multiple of 2^64, which the number of points divides.
                 let points = 2_f64.powi(64) / (old - new).abs();
-                (1..4).any(|times| {
-                    let points = points * f64::from(times);
+                (1..4).any(|multiple| {
+                    let points = points * f64::from(multiple);
                     (1.0..1e9).contains(&points) && (points - points.round()).abs() < 1e-3
                 })
             });
-            differs_by_overflow && calls(asked, difference, &["mean"])
+            differs_by_overflow && calls_any(exchange, difference, &["mean"])
         },
     },
-    Rule {
+    HarmlessRule {
         id: "integral-in-two-series",
-        sentence: "InfluxDB may return the last bucket of integral() in a second series with the same tags.",
-        explains: |asked, difference| {
-            let kind = matches!(
+        description: "InfluxDB may return the last bucket of integral() in a second series with the same tags.",
+        explains: |exchange, difference| {
+            let is_matching_kind = matches!(
                 difference.kind,
-                Kind::MissingSeries | Kind::ExtraRow | Kind::SeriesOrder
+                DifferenceKind::MissingSeries
+                    | DifferenceKind::ExtraRow
+                    | DifferenceKind::SeriesOrder
             );
-            kind && calls(asked, difference, &["integral"])
+            is_matching_kind && calls_any(exchange, difference, &["integral"])
         },
     },
-    Rule {
+    HarmlessRule {
         id: "points-of-one-time",
-        sentence: "InfluxDB returns points with equal timestamps from several series in arbitrary order, which affects LIMIT, integral() and others.",
-        explains: |asked, difference| {
-            let cuts = |select: &SelectStatement| {
+        description: "InfluxDB returns points with equal timestamps from several series in arbitrary order, which affects LIMIT, integral() and others.",
+        explains: |exchange, difference| {
+            let truncates_rows = |select: &SelectStatement| {
                 merges_series(select) && !select.has_call() && select.limit + select.offset > 0
             };
-            let follows = |select: &SelectStatement| {
+            let depends_on_order = |select: &SelectStatement| {
                 let mut fields = select.fields.iter();
-                merges_series(select) && fields.any(|field| field.expr.any(follows_points))
+                merges_series(select) && fields.any(|field| field.expr.any(is_order_dependent))
             };
-            is_of_rows(difference)
-                && (any(asked, difference, cuts) || any(asked, difference, follows))
+            is_row_difference(difference)
+                && (any_select(exchange, difference, truncates_rows)
+                    || any_select(exchange, difference, depends_on_order))
         },
     },
-    Rule {
+    HarmlessRule {
         id: "first-last-of-one-time",
-        sentence: "For equal timestamps in several series, first() and last() return an arbitrary value in InfluxDB and the largest in HyperbyteDB.",
-        explains: |asked, difference| {
+        description: "For equal timestamps in several series, first() and last() return an arbitrary value in InfluxDB and the largest in HyperbyteDB.",
+        explains: |exchange, difference| {
             let (old, new) = (difference.old.as_f64(), difference.new.as_f64());
             let is_larger = old.zip(new).is_some_and(|(old, new)| new > old);
             is_larger
-                && calls(asked, difference, &["first", "last"])
-                && any(asked, difference, merges_series)
+                && calls_any(exchange, difference, &["first", "last"])
+                && any_select(exchange, difference, merges_series)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "partial-mark",
-        sentence: "InfluxDB 1.6 marks results of more than 10,000 rows as partial even when they are complete.",
+        description: "InfluxDB 1.6 marks results of more than 10,000 rows as partial even when they are complete.",
         explains: |_, difference| {
-            difference.kind == Kind::Partial && difference.old == Value::Bool(true)
+            difference.kind == DifferenceKind::Partial && difference.old == Value::Bool(true)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "distinct-descending",
-        sentence: "InfluxDB 1.6 keeps the values of distinct() in ascending order of time.",
-        explains: |asked, difference| {
+        description: "InfluxDB 1.6 keeps the values of distinct() in ascending order of time.",
+        explains: |exchange, difference| {
             let is_descending =
                 |select: &SelectStatement| select.sort.iter().any(|sort| !sort.ascending);
-            is_of_rows(difference)
-                && calls(asked, difference, &["distinct"])
-                && any(asked, difference, is_descending)
+            is_row_difference(difference)
+                && calls_any(exchange, difference, &["distinct"])
+                && any_select(exchange, difference, is_descending)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "tags-of-other-policies",
-        sentence: "A wildcard also expands to tags that only other retention policies or shards have; with tsi1, InfluxDB leaves them out.",
-        explains: |asked, difference| {
+        description: "A wildcard also expands to tags that only other retention policies or shards have; with tsi1, InfluxDB leaves them out.",
+        explains: |exchange, difference| {
             let is_wildcard = |expr: &Expr| matches!(expr, Expr::Wildcard(_) | Expr::Regex(_));
             let has_wildcard = |select: &SelectStatement| match difference.kind {
-                Kind::EmptyTags => select.dimensions.iter().any(is_wildcard),
+                DifferenceKind::EmptyTags => select.dimensions.iter().any(is_wildcard),
                 _ => select.fields.iter().any(|field| is_wildcard(&field.expr)),
             };
-            difference.adds_no_values && any(asked, difference, has_wildcard)
+            difference.adds_no_values && any_select(exchange, difference, has_wildcard)
         },
     },
-    Rule {
+    HarmlessRule {
         id: "count-hll",
-        sentence: "InfluxDB estimates count_hll(); HyperbyteDB counts exactly.",
-        explains: |asked, difference| calls(asked, difference, &["count_hll", "sum_hll"]),
+        description: "InfluxDB estimates count_hll(); HyperbyteDB counts exactly.",
+        explains: |exchange, difference| calls_any(exchange, difference, &["count_hll", "sum_hll"]),
     },
-    Rule {
+    HarmlessRule {
         id: "mode-of-equals",
-        sentence: "For equally frequent values, mode() in InfluxDB returns an arbitrary one.",
-        explains: |asked, difference| {
-            difference.kind == Kind::Value && calls(asked, difference, &["mode"])
+        description: "For equally frequent values, mode() in InfluxDB returns an arbitrary one.",
+        explains: |exchange, difference| {
+            difference.kind == DifferenceKind::Value && calls_any(exchange, difference, &["mode"])
         },
     },
-    Rule {
+    HarmlessRule {
         id: "into-refused-points",
-        sentence: "SELECT INTO writes all points that its target accepts, not only those before the first rejected one.",
-        explains: |asked, difference| any(asked, difference, |select| select.target.is_some()),
+        description: "SELECT INTO writes all points that its target accepts, not only those before the first rejected one.",
+        explains: |exchange, difference| {
+            any_select(exchange, difference, |select| select.target.is_some())
+        },
     },
 ];
 
 /// A `SELECT` and all its subqueries.
-fn levels(select: &SelectStatement) -> Vec<&SelectStatement> {
-    let mut all = vec![select];
-    let mut at = 0;
-    while let Some(select) = all.get(at).copied() {
-        all.extend(select.sources.iter().filter_map(|source| match source {
+fn with_subqueries(select: &SelectStatement) -> Vec<&SelectStatement> {
+    let mut selects = vec![select];
+    let mut index = 0;
+    while let Some(select) = selects.get(index).copied() {
+        selects.extend(select.sources.iter().filter_map(|source| match source {
             Source::Subquery(inner) => Some(&**inner),
             Source::Measurement(_) => None,
         }));
-        at += 1;
+        index += 1;
     }
-    all
+    selects
 }
 
-/// Returns true if `test` holds for any level of the statement.
-fn any(asked: &Asked, difference: &Difference, test: impl Fn(&SelectStatement) -> bool) -> bool {
-    match asked.statements.get(difference.statement) {
-        Some(Statement::Select(select)) => levels(select).into_iter().any(test),
+/// Returns true if `predicate` holds for any level of the statement.
+fn any_select(
+    exchange: &Exchange,
+    difference: &Difference,
+    predicate: impl Fn(&SelectStatement) -> bool,
+) -> bool {
+    match exchange.statements.get(difference.statement_index) {
+        Some(Statement::Select(select)) => with_subqueries(select).into_iter().any(predicate),
         _ => false,
     }
 }
 
-fn calls(asked: &Asked, difference: &Difference, names: &[&str]) -> bool {
+fn calls_any(exchange: &Exchange, difference: &Difference, names: &[&str]) -> bool {
     let is_named = |expr: &Expr| match expr {
-        Expr::Call { name, .. } => names.iter().any(|wanted| name.eq_ignore_ascii_case(wanted)),
+        Expr::Call { name, .. } => names
+            .iter()
+            .any(|candidate| name.eq_ignore_ascii_case(candidate)),
         Expr::Distinct(_) => names.contains(&"distinct"),
         _ => false,
     };
-    any(asked, difference, |select| {
+    any_select(exchange, difference, |select| {
         select.fields.iter().any(|field| field.expr.any(is_named))
     })
 }
@@ -273,40 +291,40 @@ fn merges_series(select: &SelectStatement) -> bool {
     !select
         .dimensions
         .iter()
-        .any(|one| matches!(one, Expr::Wildcard(_)))
+        .any(|dimension| matches!(dimension, Expr::Wildcard(_)))
 }
 
 /// Returns true for a function that depends on the order of raw points, not the results of another function.
-fn follows_points(expr: &Expr) -> bool {
+fn is_order_dependent(expr: &Expr) -> bool {
     match expr {
         Expr::Call { name, args } => {
-            let is_in_order = IN_ORDER
+            let is_listed = ORDER_DEPENDENT_FUNCTIONS
                 .iter()
-                .any(|wanted| name.eq_ignore_ascii_case(wanted));
-            is_in_order && args.first().is_some_and(|field| !field.has_call())
+                .any(|candidate| name.eq_ignore_ascii_case(candidate));
+            is_listed && args.first().is_some_and(|field| !field.has_call())
         }
         _ => false,
     }
 }
 
-fn is_of_rows(difference: &Difference) -> bool {
+fn is_row_difference(difference: &Difference) -> bool {
     matches!(
         difference.kind,
-        Kind::MissingSeries
-            | Kind::ExtraSeries
-            | Kind::MissingRow
-            | Kind::ExtraRow
-            | Kind::RowOrder
-            | Kind::Value
+        DifferenceKind::MissingSeries
+            | DifferenceKind::ExtraSeries
+            | DifferenceKind::MissingRow
+            | DifferenceKind::ExtraRow
+            | DifferenceKind::RowOrder
+            | DifferenceKind::Value
     )
 }
 
 fn only_old_fails(difference: &Difference) -> bool {
-    difference.kind == Kind::Error && difference.new.is_null()
+    difference.kind == DifferenceKind::Error && difference.new.is_null()
 }
 
 /// The arguments of `GROUP BY time(…)`.
-fn bucket(select: &SelectStatement) -> Option<&[Expr]> {
+fn time_bucket_args(select: &SelectStatement) -> Option<&[Expr]> {
     select
         .dimensions
         .iter()
@@ -317,39 +335,39 @@ fn bucket(select: &SelectStatement) -> Option<&[Expr]> {
 }
 
 /// Returns true if the clocks of the statement's time zone change in the bucket of the row, or next to it.
-fn is_at_clock_change(asked: &Asked, difference: &Difference, has_offset: bool) -> bool {
-    let Some(time) = nanoseconds(asked, &difference.row) else {
+fn is_at_clock_change(exchange: &Exchange, difference: &Difference, has_offset: bool) -> bool {
+    let Some(time) = to_nanoseconds(exchange, &difference.row_key) else {
         return false;
     };
-    is_of_rows(difference)
-        && any(asked, difference, |select| {
+    is_row_difference(difference)
+        && any_select(exchange, difference, |select| {
             let zone = select.timezone.as_deref().and_then(find_zone);
-            let Some((zone, arguments)) = zone.zip(bucket(select)) else {
+            let Some((zone, arguments)) = zone.zip(time_bucket_args(select)) else {
                 return false;
             };
-            let Some(Expr::Duration(every)) = arguments.first() else {
+            let Some(Expr::Duration(interval)) = arguments.first() else {
                 return false;
             };
-            let offset = |time: i64| utc_offset(zone, time / NANOSECONDS);
+            let offset = |time: i64| utc_offset(zone, time / SECOND);
             let changes =
-                offset(time.saturating_sub(*every)) != offset(time.saturating_add(*every));
+                offset(time.saturating_sub(*interval)) != offset(time.saturating_add(*interval));
             changes && has_offset == (arguments.len() > 1)
         })
 }
 
 /// Converts a timestamp in a response to nanoseconds.
-fn nanoseconds(asked: &Asked, time: &Value) -> Option<i64> {
+fn to_nanoseconds(exchange: &Exchange, time: &Value) -> Option<i64> {
     if let Some(text) = time.as_str() {
         return chrono::DateTime::parse_from_rfc3339(text)
             .ok()?
             .timestamp_nanos_opt();
     }
-    let unit = match asked.request.parameter("epoch").as_deref() {
+    let unit = match exchange.request.parameter("epoch").as_deref() {
         Some("u" | "µ") => 1_000,
         Some("ms") => 1_000_000,
-        Some("s") => NANOSECONDS,
-        Some("m") => 60 * NANOSECONDS,
-        Some("h") => 3600 * NANOSECONDS,
+        Some("s") => SECOND,
+        Some("m") => 60 * SECOND,
+        Some("h") => 3600 * SECOND,
         _ => 1,
     };
     time.as_i64()?.checked_mul(unit)

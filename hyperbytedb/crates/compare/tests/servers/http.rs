@@ -4,16 +4,16 @@ use std::io::Cursor;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use compare::examine::{NoReply, Server, Surroundings};
+use compare::examine::{Environment, RequestFailure, Server};
 use compare::request::{Reply, Request};
 use process_tests::Client;
 use ureq::SendBody;
 
 /// A server that is reached over HTTP.
-pub struct Http(pub Client);
+pub struct HttpServer(pub Client);
 
-impl Server for Http {
-    fn ask(&mut self, request: &Request) -> Result<Reply, NoReply> {
+impl Server for HttpServer {
+    fn send(&mut self, request: &Request) -> Result<Reply, RequestFailure> {
         let is_chunked =
             |(name, _): &&(String, String)| name.eq_ignore_ascii_case("transfer-encoding");
         let headers: Vec<(&str, &str)> = request
@@ -22,7 +22,7 @@ impl Server for Http {
             .filter(|header| !is_chunked(header))
             .map(|(name, value)| (name.as_str(), value.as_str()))
             .collect();
-        let began = Instant::now();
+        let started = Instant::now();
         let reply = match request.headers.iter().find(is_chunked) {
             Some(_) => {
                 let body = SendBody::from_owned_reader(Cursor::new(request.body.clone()));
@@ -37,7 +37,7 @@ impl Server for Http {
                 &request.body[..],
             ),
         };
-        let reply = reply.map_err(|error| NoReply::Silent(error.to_string()))?;
+        let reply = reply.map_err(|error| RequestFailure::NoResponse(error.to_string()))?;
         let text = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
         let headers = reply.headers.iter();
         Ok(Reply {
@@ -46,21 +46,21 @@ impl Server for Http {
                 .map(|(name, value)| (name.to_string(), text(value.as_bytes())))
                 .collect(),
             body: reply.body,
-            took: began.elapsed(),
+            elapsed: started.elapsed(),
         })
     }
 }
 
 /// The clock of this machine.
-pub struct Wall;
+pub struct SystemClock;
 
-impl Surroundings for Wall {
+impl Environment for SystemClock {
     fn now(&self) -> i64 {
         let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970");
         i64::try_from(now.as_nanos()).expect("a time before 2262")
     }
 
-    fn wait(&mut self, time: Duration) {
-        thread::sleep(time);
+    fn sleep(&mut self, duration: Duration) {
+        thread::sleep(duration);
     }
 }

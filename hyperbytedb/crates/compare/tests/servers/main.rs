@@ -6,11 +6,11 @@ use std::time::SystemTime;
 
 use compare::Verdict;
 use compare::dashboard::Dashboards;
-use compare::difference::Kind;
-use compare::examine::{NoReply, Options, Server, examine};
+use compare::difference::DifferenceKind;
+use compare::examine::{ExamineOptions, RequestFailure, Server, examine};
 use compare::report::Report;
 use compare::request::{Reply, Request};
-use http::{Http, Wall};
+use http::{HttpServer, SystemClock};
 use process_tests::{Client, InfluxDb, tools};
 use serde_json::{Value, json};
 
@@ -18,29 +18,29 @@ use serde_json::{Value, json};
 type Fault = (&'static str, fn(&mut Reply));
 
 /// Changes the responses to some statements.
-struct Faulty {
-    server: Http,
+struct FaultyServer {
+    server: HttpServer,
     faults: Vec<Fault>,
 }
 
-impl Server for Faulty {
-    fn ask(&mut self, request: &Request) -> Result<Reply, NoReply> {
-        let mut reply = self.server.ask(request)?;
+impl Server for FaultyServer {
+    fn send(&mut self, request: &Request) -> Result<Reply, RequestFailure> {
+        let mut reply = self.server.send(request)?;
         let text = request.statements().unwrap_or_default();
         let faults = self.faults.iter().filter(|(part, _)| text.contains(part));
-        faults.for_each(|(_, change)| change(&mut reply));
+        faults.for_each(|(_, inject)| inject(&mut reply));
         Ok(reply)
     }
 }
 
 /// Changes the first result of a response.
-fn change(reply: &mut Reply, change: fn(&mut Value)) {
+fn mutate_first_result(reply: &mut Reply, mutate: fn(&mut Value)) {
     let mut document: Value = serde_json::from_slice(&reply.body).expect("a JSON response");
-    change(&mut document["results"][0]);
+    mutate(&mut document["results"][0]);
     reply.body = document.to_string().into_bytes();
 }
 
-fn fill(client: &Client) {
+fn write_test_data(client: &Client) {
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs();
     client.run("CREATE DATABASE telegraf; CREATE RETENTION POLICY year ON telegraf DURATION 52w REPLICATION 1");
     client.run("CREATE CONTINUOUS QUERY hourly ON telegraf BEGIN SELECT mean(idle) INTO telegraf.year.cpu FROM cpu GROUP BY time(1h), host END");
@@ -60,12 +60,12 @@ fn fill(client: &Client) {
 fn dashboard(number: usize) -> String {
     let functions = ["mean", "max", "sum", "last", "count", "median", "stddev"];
     let fills = ["null", "none", "0", "previous", "linear"];
-    let panel = |at: usize| {
-        json!({ "title": format!("panel {at}"), "datasource": { "type": "influxdb" }, "targets": [{
+    let panel = |index: usize| {
+        json!({ "title": format!("panel {index}"), "datasource": { "type": "influxdb" }, "targets": [{
             "measurement": "cpu",
-            "select": [[{ "type": "field", "params": ["idle"] }, { "type": functions[at % 7], "params": [] }]],
+            "select": [[{ "type": "field", "params": ["idle"] }, { "type": functions[index % 7], "params": [] }]],
             "groupBy": [{ "type": "time", "params": ["$__interval"] }, { "type": "tag", "params": ["host"] },
-                        { "type": "fill", "params": [fills[at % 5]] }],
+                        { "type": "fill", "params": [fills[index % 5]] }],
             "tags": [{ "key": "host", "operator": "=~", "value": "/^$host$/" }],
         }] })
     };
@@ -76,41 +76,48 @@ fn dashboard(number: usize) -> String {
     content.to_string()
 }
 
-fn examined(influxdb: &InfluxDb, faults: Vec<Fault>, dashboards: Option<Dashboards>) -> Report {
-    let options = Options {
-        rate: 10_000,
-        scratch: Some("_doctor_test".to_string()),
+fn run_examination(
+    influxdb: &InfluxDb,
+    faults: Vec<Fault>,
+    dashboards: Option<Dashboards>,
+) -> Report {
+    let options = ExamineOptions {
+        rate_limit: 10_000,
+        scratch_database: Some("_doctor_test".to_string()),
         dashboards,
         clients: vec![
             "grafana".to_string(),
             "telegraf".to_string(),
             "python".to_string(),
         ],
-        ..Options::default()
+        ..ExamineOptions::default()
     };
-    let mut old = Http(influxdb.client().clone());
-    let server = Http(influxdb.client().clone());
-    let mut new = Faulty { server, faults };
-    examine(Some(&mut old), &mut new, &mut Wall, &options).expect("an examination")
+    let mut old = HttpServer(influxdb.client().clone());
+    let server = HttpServer(influxdb.client().clone());
+    let mut new = FaultyServer { server, faults };
+    examine(Some(&mut old), &mut new, &mut SystemClock, &options).expect("an examination")
 }
 
 #[test]
-fn an_influxdb_equals_itself_and_each_planted_fault_is_found() {
+fn influxdb_matches_itself_and_injected_faults_are_found() {
     let influxdb = match InfluxDb::start() {
         Ok(influxdb) => influxdb,
         Err(reason) => return tools::cannot_run("the examination of a real server", &reason),
     };
-    fill(influxdb.client());
+    write_test_data(influxdb.client());
     let mut dashboards = Dashboards::default();
     for json in (0..20).map(dashboard) {
         dashboards.add("", json.as_bytes()).expect("a dashboard");
     }
-    let report = examined(&influxdb, Vec::new(), Some(dashboards));
+    let report = run_examination(&influxdb, Vec::new(), Some(dashboards));
     // Versions before 1.8 lack some routes that clients use.
-    let no_route = Verdict::Refused("HTTP status 404".to_string());
-    let unrouted = report.findings.iter().filter(|one| one.verdict == no_route);
+    let not_found = Verdict::Refused("HTTP status 404".to_string());
+    let missing_routes = report
+        .findings
+        .iter()
+        .filter(|finding| finding.verdict == not_found);
     assert_eq!(
-        report.total.same + report.total.empty + unrouted.count(),
+        report.total.same + report.total.empty + missing_routes.count(),
         report.findings.len(),
         "{report}"
     );
@@ -123,7 +130,7 @@ fn an_influxdb_equals_itself_and_each_planted_fault_is_found() {
             reply.body = text.replace("undefined", "unknown").into_bytes();
         }),
         ("median(\"busy\"", |reply| {
-            change(reply, |result| {
+            mutate_first_result(reply, |result| {
                 let series = &mut result["series"][0];
                 series["columns"] = json!(["median", "time"]);
                 let rows = series["values"].as_array_mut().expect("rows");
@@ -132,13 +139,13 @@ fn an_influxdb_equals_itself_and_each_planted_fault_is_found() {
             });
         }),
         ("moving_average(", |reply| {
-            change(reply, |result| {
+            mutate_first_result(reply, |result| {
                 let value = &mut result["series"][0]["values"][0][1];
                 *value = json!(value.as_f64().expect("a float") * 1.000_001);
             });
         }),
         ("\"autogen\".\"cpu\"", |reply| {
-            change(reply, |result| {
+            mutate_first_result(reply, |result| {
                 result["series"]
                     .as_array_mut()
                     .and_then(Vec::pop)
@@ -146,8 +153,8 @@ fn an_influxdb_equals_itself_and_each_planted_fault_is_found() {
             });
         }),
     ];
-    let report = examined(&influxdb, faults, None);
-    let mut found: Vec<Kind> = report
+    let report = run_examination(&influxdb, faults, None);
+    let mut actual: Vec<DifferenceKind> = report
         .findings
         .iter()
         .filter_map(|finding| match &finding.verdict {
@@ -155,15 +162,15 @@ fn an_influxdb_equals_itself_and_each_planted_fault_is_found() {
             _ => None,
         })
         .collect();
-    found.sort_by_key(|kind| format!("{kind:?}"));
-    let wanted = [
-        Kind::ColumnOrder,
-        Kind::Error,
-        Kind::MissingSeries,
-        Kind::Status,
-        Kind::Value,
+    actual.sort_by_key(|kind| format!("{kind:?}"));
+    let expected = [
+        DifferenceKind::ColumnOrder,
+        DifferenceKind::Error,
+        DifferenceKind::MissingSeries,
+        DifferenceKind::Status,
+        DifferenceKind::Value,
     ];
-    assert_eq!(found, wanted, "{report}");
+    assert_eq!(actual, expected, "{report}");
     let databases = influxdb.client().rows("", "SHOW DATABASES");
     assert_eq!(databases, [["telegraf"]]);
 }

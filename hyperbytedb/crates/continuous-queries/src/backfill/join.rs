@@ -36,23 +36,24 @@ pub fn can_join(select: &SelectStatement, schedule: &Schedule) -> bool {
     let fields = || select.fields.iter().map(|field| &field.expr);
     limits == [0; 4]
         && select.sources.iter().all(reads_points)
-        && !fields().any(|field| field.any(looks_further))
-        && (!is_filled(select) || !schedule.looks_back() && has_one_field(select))
+        && !fields().any(|field| field.any(reads_other_intervals))
+        && (!fills_empty_intervals(select)
+            || !schedule.covers_earlier_intervals() && has_one_field(select))
 }
 
 /// Returns true for a function whose value depends on other intervals, too.
-fn looks_further(expr: &Expr) -> bool {
-    let known = |name: &str| AGGREGATES.contains(&name) || MATH_FUNCTIONS.contains(&name);
-    matches!(expr, Expr::Call { name, .. } if !known(name))
+fn reads_other_intervals(expr: &Expr) -> bool {
+    let is_per_interval = |name: &str| AGGREGATES.contains(&name) || MATH_FUNCTIONS.contains(&name);
+    matches!(expr, Expr::Call { name, .. } if !is_per_interval(name))
 }
 
 /// Returns true if intervals without points can have values that are written.
-fn is_filled(select: &SelectStatement) -> bool {
-    let counts = |expr: &Expr| matches!(expr, Expr::Call { name, .. } if name == "count");
+fn fills_empty_intervals(select: &SelectStatement) -> bool {
+    let is_count = |expr: &Expr| matches!(expr, Expr::Call { name, .. } if name == "count");
     match select.fill {
         Fill::None => false,
         // A count of nothing is 0. All other values are null, which is not written.
-        Fill::Null => select.fields.iter().any(|field| field.expr.any(counts)),
+        Fill::Null => select.fields.iter().any(|field| field.expr.any(is_count)),
         Fill::Number(_) | Fill::Previous | Fill::Linear => true,
     }
 }
@@ -80,15 +81,15 @@ mod tests {
 
     const HOUR: i64 = 3_600_000_000_000;
 
-    fn joined(select: &str, span: Option<i64>) -> bool {
+    fn is_joinable(select: &str, span: Option<i64>) -> bool {
         let Ok(Statement::Select(select)) = influxql::parse_statement(select) else {
             panic!("{select}");
         };
         let schedule = Schedule {
             interval: Period::Fixed(HOUR),
             offset: 0,
-            every: None,
-            span: span.map(Period::Fixed),
+            resample_every: None,
+            resample_for: span.map(Period::Fixed),
             zone: None,
             previous_intervals: 0,
         };
@@ -96,8 +97,8 @@ mod tests {
     }
 
     #[test]
-    fn only_what_depends_on_its_own_interval_is_joined() {
-        for (select, one, several) in [
+    fn joins_only_functions_of_single_interval() {
+        for (select, joins_without_resample, joins_with_resample) in [
             ("mean(v)", true, true),
             ("mean(*), max(*)", true, true),
             ("abs(mean(v)) * 2, top(v, host, 3)", true, true),
@@ -110,13 +111,20 @@ mod tests {
             ("integral(v)", false, false),
         ] {
             let text = format!("SELECT {select} FROM m GROUP BY time(1h)");
-            assert_eq!(joined(&text, None), one, "{text}");
-            assert_eq!(joined(&text, Some(3 * HOUR)), several, "{text}");
+            assert_eq!(is_joinable(&text, None), joins_without_resample, "{text}");
+            assert_eq!(
+                is_joinable(&text, Some(3 * HOUR)),
+                joins_with_resample,
+                "{text}"
+            );
             let unfilled = format!("{text} fill(none)");
-            let counts = select.contains("count");
-            assert_eq!(joined(&unfilled, Some(3 * HOUR)), several || counts);
+            let has_count = select.contains("count");
+            assert_eq!(
+                is_joinable(&unfilled, Some(3 * HOUR)),
+                joins_with_resample || has_count
+            );
         }
-        for (text, is_joined) in [
+        for (text, expected) in [
             ("SELECT mean(v) FROM m GROUP BY time(1h) fill(0)", true),
             (
                 "SELECT mean(v), max(w) FROM m GROUP BY time(1h) fill(0)",
@@ -128,7 +136,7 @@ mod tests {
                 false,
             ),
         ] {
-            assert_eq!(joined(text, None), is_joined, "{text}");
+            assert_eq!(is_joinable(text, None), expected, "{text}");
         }
     }
 }

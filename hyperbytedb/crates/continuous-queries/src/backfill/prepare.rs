@@ -7,17 +7,17 @@ use points::calendar::rfc3339;
 use query::error::QueryError;
 use storage::{Backfill, Engine};
 
-use super::step::{intervals, next, runs};
+use super::step::{intervals, next_step, scheduled_runs};
 use super::{join, target};
-use crate::definition::Definition;
-use crate::sources::{Retention, SourceTables};
+use crate::definition::QueryDefinition;
+use crate::sources::{SourceRetention, SourceTables};
 
 /// A safety margin for expiry. A step rarely takes longer than this.
-const MARGIN_NS: i64 = 60_000_000_000;
+const EXPIRY_MARGIN_NS: i64 = 60_000_000_000;
 
 /// A part of a backfill.
 #[derive(Default)]
-pub struct Step {
+pub struct PreparedStep {
     /// `None` if nothing is left.
     pub times: Option<Range<i64>>,
     /// Batches are executed in order. The statements of one batch write different points.
@@ -25,7 +25,7 @@ pub struct Step {
     /// A field has several types, so a function may fail in some intervals and work in others.
     pub has_mixed_types: bool,
     /// Why some intervals of `times` are not computed.
-    pub omission: Option<String>,
+    pub skip_reason: Option<String>,
 }
 
 /// Prepares the next `count` intervals. The first step also sets the time range of the backfill.
@@ -33,76 +33,83 @@ pub struct Step {
 /// # Errors
 /// When the condition of the query is invalid, or its target cannot be read.
 pub fn prepare(
-    definition: &Definition,
+    definition: &QueryDefinition,
     backfill: &mut Backfill,
     count: i64,
     engine: &Engine,
-) -> Result<Step, QueryError> {
+) -> Result<PreparedStep, QueryError> {
     let (now, schedule) = (engine.now_ns(), &definition.schedule);
     let sources = SourceTables::new(definition, engine);
     let progress = &mut backfill.progress;
     let (_, end) = *progress.times.get_or_insert_with(|| {
-        let all = intervals(schedule, &backfill.range, sources.next_time(i64::MIN), now);
-        progress.done_ns = all.start;
-        (all.start, all.end)
+        let range = intervals(schedule, &backfill.range, sources.next_time(i64::MIN), now);
+        progress.done_ns = range.start;
+        (range.start, range.end)
     });
     // Earlier versions recorded times within intervals.
-    let left = schedule.start_of(progress.done_ns)..schedule.start_of(end);
-    let retention = Retention::new(definition, engine);
+    let remaining = schedule.interval_start(progress.done_ns)..schedule.interval_start(end);
+    let retention = SourceRetention::new(definition, engine);
     // Points that expire while a step runs would be rejected.
-    let writable = target::writable_since(definition, engine, now.saturating_add(MARGIN_NS));
-    let readable = schedule.first_complete_from(retention.kept_since);
-    let allowed = readable.max(schedule.first_from(writable));
+    let writable_from =
+        target::writable_since(definition, engine, now.saturating_add(EXPIRY_MARGIN_NS));
+    let readable_from = schedule.first_complete_from(retention.retained_since);
+    let allowed_from = readable_from.max(schedule.first_start_from(writable_from));
     let next_point = |time| sources.next_time(time);
-    let Some(mut times) = next(schedule, &left, allowed, next_point, count) else {
-        return Ok(Step::default());
+    let Some(mut times) = next_step(schedule, &remaining, allowed_from, next_point, count) else {
+        return Ok(PreparedStep::default());
     };
-    let intact = schedule.first_complete_from(retention.expired_before);
-    let (computed, omission) = if times.start < intact {
+    let intact_from = schedule.first_complete_from(retention.expired_before);
+    let (computed, skip_reason) = if times.start < intact_from {
         // A result from what is left of an interval must not replace the one from all its points.
-        times.end = times.end.min(intact);
+        times.end = times.end.min(intact_from);
         let tables = target::tables(definition, &sources);
-        let empty = target::without_results(&tables, engine, schedule, times.clone())?;
+        let empty = target::ranges_without_results(&tables, engine, schedule, times.clone())?;
         let keeps_results = empty.first() != Some(&times);
-        (empty, keeps_results.then(|| kept_results(intact)))
+        (
+            empty,
+            keeps_results.then(|| retained_results_message(intact_from)),
+        )
     } else {
-        let from = schedule.covers_from(times.start).max(allowed).max(intact);
+        let from = schedule
+            .covers_from(times.start)
+            .max(allowed_from)
+            .max(intact_from);
         (std::iter::once(from..times.end).collect(), None)
     };
     let parts = computed
         .into_iter()
         .flat_map(|times| sources.split_by_types(schedule, times));
     // Conditions with now() must mean the same in all steps.
-    let began = backfill.created.time_ns();
-    Ok(Step {
-        batches: batches(definition, &times, &parts.collect::<Vec<_>>(), began)?,
+    let start_ns = backfill.created.time_ns();
+    Ok(PreparedStep {
+        batches: build_batches(definition, &times, &parts.collect::<Vec<_>>(), start_ns)?,
         times: Some(times),
         has_mixed_types: sources.has_mixed_types(),
-        omission,
+        skip_reason,
     })
 }
 
-fn kept_results(intact: i64) -> String {
+fn retained_results_message(intact_from: i64) -> String {
     format!(
         "existing results before {} were kept, because points of that time may have expired before the retention \
          policy was lengthened; to compute them again, delete them first",
-        rfc3339(intact)
+        rfc3339(intact_from)
     )
 }
 
 /// The statements that compute `times`. Each stays within one of `parts`, which are sorted and disjoint.
-fn batches(
-    definition: &Definition,
+fn build_batches(
+    definition: &QueryDefinition,
     times: &Range<i64>,
     parts: &[Range<i64>],
     now: i64,
 ) -> Result<Vec<Vec<SelectStatement>>, QueryError> {
     let schedule = &definition.schedule;
-    let joins = join::can_join(definition.statement(), schedule);
-    let runs = if joins {
+    let can_join = join::can_join(definition.statement(), schedule);
+    let runs = if can_join {
         vec![times.clone()]
     } else {
-        runs(schedule, times)
+        scheduled_runs(schedule, times)
     };
     let mut batches = Vec::new();
     for part in parts {
@@ -110,14 +117,14 @@ fn batches(
         let overlapping = runs[first..].iter().take_while(|run| run.start < part.end);
         let statements = overlapping.map(|run| {
             let times = run.start.max(part.start)..run.end.min(part.end);
-            let mut select = definition.select(&times, now)?;
-            if joins {
+            let mut select = definition.select_for_range(&times, now)?;
+            if can_join {
                 select.fill = Fill::None;
             }
             Ok(select)
         });
         let statements: Vec<SelectStatement> = statements.collect::<Result<_, QueryError>>()?;
-        if schedule.looks_back() {
+        if schedule.covers_earlier_intervals() {
             batches.extend(statements.into_iter().map(|select| vec![select]));
         } else {
             batches.push(statements);

@@ -5,15 +5,15 @@ use std::ops::Range;
 use influxql::ast::MeasurementName;
 use storage::{Engine, Result, TableName};
 
-use crate::definition::Definition;
+use crate::definition::QueryDefinition;
 use crate::schedule::Schedule;
-use crate::sources::{SourceTables, policy};
+use crate::sources::{SourceTables, find_policy};
 
 /// The earliest time of points that the target of the query accepts at `now`.
 #[must_use]
-pub fn writable_since(definition: &Definition, engine: &Engine, now: i64) -> i64 {
+pub fn writable_since(definition: &QueryDefinition, engine: &Engine, now: i64) -> i64 {
     let since = engine.with_schema(|schema| {
-        let policy = policy(definition.target()?, schema)?;
+        let policy = find_policy(definition.target()?, schema)?;
         Some(policy.cutoff(now).max(policy.write_window(now).0))
     });
     since.unwrap_or(i64::MIN)
@@ -21,7 +21,7 @@ pub fn writable_since(definition: &Definition, engine: &Engine, now: i64) -> i64
 
 /// The tables to which a query writes.
 #[must_use]
-pub fn tables(definition: &Definition, sources: &SourceTables) -> Vec<TableName> {
+pub fn tables(definition: &QueryDefinition, sources: &SourceTables) -> Vec<TableName> {
     let Some(target) = definition.target() else {
         return Vec::new();
     };
@@ -40,15 +40,15 @@ pub fn tables(definition: &Definition, sources: &SourceTables) -> Vec<TableName>
 ///
 /// # Errors
 /// When a file cannot be read.
-pub fn without_results(
+pub fn ranges_without_results(
     tables: &[TableName],
     engine: &Engine,
     schedule: &Schedule,
     times: Range<i64>,
 ) -> Result<Vec<Range<i64>>> {
     let mut empty: Vec<Range<i64>> = Vec::new();
-    let mut open = vec![times];
-    while let Some(times) = open.pop() {
+    let mut pending = vec![times];
+    while let Some(times) = pending.pop() {
         if !has_points(tables, engine, &times)? {
             match empty.last_mut() {
                 Some(last) if last.end == times.start => last.end = times.end,
@@ -56,10 +56,10 @@ pub fn without_results(
             }
             continue;
         }
-        let middle = schedule.start_of(times.start.midpoint(times.end));
+        let middle = schedule.interval_start(times.start.midpoint(times.end));
         let middle = middle.max(schedule.interval_end(times.start));
         if middle < times.end {
-            open.extend([middle..times.end, times.start..middle]);
+            pending.extend([middle..times.end, times.start..middle]);
         }
     }
     Ok(empty)
@@ -68,7 +68,7 @@ pub fn without_results(
 fn has_points(tables: &[TableName], engine: &Engine, times: &Range<i64>) -> Result<bool> {
     for table in tables {
         if let Some(view) = engine.read_view(table, (times.start, times.end - 1))?
-            && !view.present(&view.table.series())?.is_empty()
+            && !view.series_with_points(&view.table.series())?.is_empty()
         {
             return Ok(true);
         }

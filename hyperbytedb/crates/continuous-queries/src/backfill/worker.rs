@@ -7,75 +7,77 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use auth::Users;
+use auth::Authenticator;
 use daemon::worker::Worker;
 use parking_lot::Mutex;
-use replication::{Changes, Cluster};
+use replication::{Cluster, SchemaChanger};
 use services::statements::{QueryService, backfills};
 use storage::{Backfill, BackfillState, BackfillStep, Engine, Schema, Version};
 use tokio::time::sleep;
 
-use super::prepare::{Step, prepare};
-use super::step::Pace;
-use crate::definition::Definition;
-use crate::queries::{Cause, Failure, Id, Queries};
-use crate::run::Settings;
-use crate::runner::{Runner, Written, failure};
+use super::prepare::{PreparedStep, prepare};
+use super::step::StepPacing;
+use crate::definition::QueryDefinition;
+use crate::queries::{ContinuousQueryId, FailureCause, QueryRegistry, RunFailure};
+use crate::runner::{QueryRunner, RunOutput, classify_error};
+use crate::worker::ContinuousQuerySettings;
 
 /// The longest time after which a running step notices that its backfill was cancelled.
-const NOTICE: Duration = Duration::from_secs(1);
+const CANCEL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The worker that computes the backfills of continuous queries.
-pub struct Backfills {
+pub struct BackfillWorker {
     engine: Arc<Engine>,
     /// In a cluster, only the node that runs continuous queries computes backfills.
     cluster: Option<Arc<Cluster>>,
-    changes: Changes,
-    runner: Runner,
-    queries: Arc<Mutex<Queries>>,
+    changes: SchemaChanger,
+    runner: QueryRunner,
+    queries: Arc<Mutex<QueryRegistry>>,
     run_interval: Duration,
     /// By the version of the backfill.
-    paces: HashMap<Version, Pace>,
+    pacing: HashMap<Version, StepPacing>,
     /// The queries whose backfills still have their turn in this round.
-    round: VecDeque<(Id, Arc<Definition>)>,
+    round: VecDeque<(ContinuousQueryId, Arc<QueryDefinition>)>,
     is_idle: bool,
 }
 
 /// A backfill that has its turn.
-struct Turn {
-    id: Id,
+struct BackfillTurn {
+    id: ContinuousQueryId,
     backfill: Backfill,
-    step: Result<Step, Failure>,
+    step: Result<PreparedStep, RunFailure>,
 }
 
-impl Backfills {
+impl BackfillWorker {
     #[must_use]
     pub fn new(
         engine: Arc<Engine>,
-        (changes, cluster): (Changes, Option<Arc<Cluster>>),
-        (service, users): (QueryService, Arc<Users>),
-        settings: Settings,
-        queries: Arc<Mutex<Queries>>,
+        (changes, cluster): (SchemaChanger, Option<Arc<Cluster>>),
+        (service, users): (QueryService, Arc<Authenticator>),
+        settings: ContinuousQuerySettings,
+        queries: Arc<Mutex<QueryRegistry>>,
     ) -> Self {
         Self {
             engine,
             cluster,
             changes,
-            runner: Runner {
+            runner: QueryRunner {
                 service,
                 users,
                 timeout: settings.timeout,
             },
             queries,
             run_interval: settings.run_interval,
-            paces: HashMap::new(),
+            pacing: HashMap::new(),
             round: VecDeque::new(),
             is_idle: false,
         }
     }
 
-    fn leads(&self) -> bool {
-        self.cluster.as_ref().is_none_or(|cluster| cluster.leads())
+    fn is_leader(&self) -> bool {
+        self.cluster
+            .as_ref()
+            .is_none_or(|cluster| cluster.is_leader())
     }
 
     /// Starts a round of the backfills that are neither backing off nor waiting for another.
@@ -83,33 +85,34 @@ impl Backfills {
         let mut queries = self.queries.lock();
         queries.update(&self.engine);
         let running: Vec<Option<Version>> = self.engine.with_schema(|schema| {
-            let all = backfills::by_query(schema);
-            let known = queries.known.iter().map(|known| {
-                let backfill =
-                    all.get(&(known.id.database.as_str(), known.id.query.name.as_str()))?;
+            let by_query = backfills::by_query(schema);
+            let versions = queries.runnable.iter().map(|tracked| {
+                let backfill = by_query
+                    .get(&(tracked.id.database.as_str(), tracked.id.query.name.as_str()))?;
                 (backfill.progress.state == BackfillState::Running).then_some(backfill.created)
             });
-            known.collect()
+            versions.collect()
         });
         let versions: HashSet<&Version> = running.iter().flatten().collect();
-        self.paces.retain(|version, _| versions.contains(version));
-        let awaited = queries.order.least_of_writers(&running);
-        let moment = Instant::now();
-        let ready = queries.known.iter().enumerate().filter(|(index, _)| {
-            let rests = |version| {
-                self.paces
+        self.pacing.retain(|version, _| versions.contains(version));
+        let blockers = queries.order.min_over_writers(&running);
+        let now = Instant::now();
+        let ready = queries.runnable.iter().enumerate().filter(|(index, _)| {
+            let is_backing_off = |version| {
+                self.pacing
                     .get(&version)
-                    .is_some_and(|pace| pace.rests(moment))
+                    .is_some_and(|pacing| pacing.is_backing_off(now))
             };
-            awaited[*index].is_none() && running[*index].is_some_and(|version| !rests(version))
+            blockers[*index].is_none()
+                && running[*index].is_some_and(|version| !is_backing_off(version))
         });
         self.round = ready
-            .map(|(_, known)| (known.id.clone(), known.definition.clone()))
+            .map(|(_, tracked)| (tracked.id.clone(), tracked.definition.clone()))
             .collect();
     }
 
-    fn next_turn(&mut self) -> Option<Turn> {
-        if !self.leads() {
+    fn next_turn(&mut self) -> Option<BackfillTurn> {
+        if !self.is_leader() {
             self.round.clear();
             return None;
         }
@@ -119,76 +122,85 @@ impl Backfills {
         while let Some((id, definition)) = self.round.pop_front() {
             let Some(mut backfill) = self
                 .engine
-                .with_schema(|schema| running(schema, &id).cloned())
+                .with_schema(|schema| running_backfill(schema, &id).cloned())
             else {
                 continue;
             };
-            let count = self.paces.entry(backfill.created).or_default().intervals;
+            let count = self.pacing.entry(backfill.created).or_default().intervals;
             let step = prepare(&definition, &mut backfill, count, &self.engine);
-            let step = step.map_err(|error| failure(&error));
-            return Some(Turn { id, backfill, step });
+            let step = step.map_err(|error| classify_error(&error));
+            return Some(BackfillTurn { id, backfill, step });
         }
         None
     }
 
     /// Executes the statements of a step.
-    async fn compute(&self, turn: &Turn) -> Result<Written, Failure> {
+    async fn compute(&self, turn: &BackfillTurn) -> Result<RunOutput, RunFailure> {
         let step = turn.step.as_ref().map_err(Clone::clone)?;
-        let written = self.runner.run(&turn.id, &step.batches).await?;
-        match written.missing {
-            Some(failure) if failure.cause == Cause::Invalid && !step.has_mixed_types => {
+        let output = self.runner.run(&turn.id, &step.batches).await?;
+        match output.failure {
+            Some(failure) if failure.cause == FailureCause::Invalid && !step.has_mixed_types => {
                 Err(failure)
             }
-            _ => Ok(written),
+            _ => Ok(output),
         }
     }
 
     /// Returns when the backfill of a turn is no longer to be computed here.
-    async fn obsolete(&self, turn: &Turn) {
+    async fn wait_until_obsolete(&self, turn: &BackfillTurn) {
         loop {
-            sleep(NOTICE.min(self.run_interval)).await;
-            let runs = |schema: &Schema| {
-                let backfill = running(schema, &turn.id);
+            sleep(CANCEL_POLL_INTERVAL.min(self.run_interval)).await;
+            let is_running = |schema: &Schema| {
+                let backfill = running_backfill(schema, &turn.id);
                 backfill.is_some_and(|backfill| backfill.created == turn.backfill.created)
             };
-            if !self.leads() || !self.engine.with_schema(runs) {
+            if !self.is_leader() || !self.engine.with_schema(is_running) {
                 return;
             }
         }
     }
 
     /// Records the outcome of a step.
-    fn end(&mut self, turn: Turn, outcome: Result<Written, Failure>, took: Duration) {
+    fn finish_turn(
+        &mut self,
+        turn: BackfillTurn,
+        outcome: Result<RunOutput, RunFailure>,
+        elapsed: Duration,
+    ) {
         let mut backfill = turn.backfill;
-        let pace = self.paces.entry(backfill.created).or_default();
+        let pacing = self.pacing.entry(backfill.created).or_default();
         let progress = &mut backfill.progress;
         match turn.step.and_then(|step| Ok((step, outcome?))) {
-            Ok((step, written)) => {
-                pace.succeed(took);
-                progress.points += written.points as u64;
+            Ok((step, output)) => {
+                pacing.record_success(elapsed);
+                progress.points += output.points as u64;
                 progress.error = None;
-                let missing = written.missing.map(|failure| failure.message);
-                progress.refused = progress.refused.take().or(missing).or(step.omission);
+                let failure_message = output.failure.map(|failure| failure.message);
+                progress.rejection = progress
+                    .rejection
+                    .take()
+                    .or(failure_message)
+                    .or(step.skip_reason);
                 let end = progress.times.map_or(progress.done_ns, |(_, end)| end);
                 progress.done_ns = step.times.map_or(end, |times| times.end);
                 if progress.done_ns >= end {
                     progress.state = BackfillState::Finished;
                 }
             }
-            Err(Failure { message, cause }) => {
-                if cause != Cause::Blocked && pace.fail(Instant::now()) {
+            Err(RunFailure { message, cause }) => {
+                if cause != FailureCause::Blocked && pacing.record_failure(Instant::now()) {
                     return;
                 }
-                if cause != Cause::Passing || pace.gives_up() {
+                if cause != FailureCause::Transient || pacing.should_give_up() {
                     progress.state = BackfillState::Failed;
                 }
                 progress.error = Some(message);
             }
         }
-        self.note(&turn.id, backfill);
+        self.save_progress(&turn.id, backfill);
     }
 
-    fn note(&mut self, id: &Id, backfill: Backfill) {
+    fn save_progress(&mut self, id: &ContinuousQueryId, backfill: Backfill) {
         let (database, query) = (&id.database, &id.query.name);
         let progress = &backfill.progress;
         let (points, error) = (progress.points, backfills::error(&backfill));
@@ -203,23 +215,23 @@ impl Backfills {
             _ => {}
         }
         let step = BackfillStep::Progress {
-            of: backfill.created,
+            created: backfill.created,
             progress: backfill.progress,
         };
-        if let Err(error) = backfills::change(database, query, step, &self.changes) {
+        if let Err(error) = backfills::apply_step(database, query, step, &self.changes) {
             tracing::warn!(database, query, %error, "cannot save the progress of a backfill");
             // The step is repeated, which gives the same points.
-            let pace = self.paces.entry(backfill.created).or_default();
-            while pace.fail(Instant::now()) {}
+            let pacing = self.pacing.entry(backfill.created).or_default();
+            while pacing.record_failure(Instant::now()) {}
         }
     }
 }
 
-impl Worker for Backfills {
+impl Worker for BackfillWorker {
     const NAME: &'static str = "backfills";
 
-    async fn work(&mut self) {
-        let began = Instant::now();
+    async fn run_once(&mut self) {
+        let start = Instant::now();
         let turn = tokio::task::block_in_place(|| self.next_turn());
         self.is_idle = turn.is_none();
         let Some(turn) = turn else {
@@ -227,13 +239,13 @@ impl Worker for Backfills {
         };
         let outcome = tokio::select! {
             outcome = self.compute(&turn) => outcome,
-            () = self.obsolete(&turn) => return,
+            () = self.wait_until_obsolete(&turn) => return,
         };
         // Saving the progress waits for writes, or for the cluster.
-        tokio::task::block_in_place(|| self.end(turn, outcome, began.elapsed()));
+        tokio::task::block_in_place(|| self.finish_turn(turn, outcome, start.elapsed()));
     }
 
-    async fn rest(&mut self) {
+    async fn wait_until_due(&mut self) {
         if self.is_idle {
             sleep(self.run_interval).await;
         }
@@ -241,7 +253,7 @@ impl Worker for Backfills {
 }
 
 /// The backfill of a query, if it is running.
-fn running<'a>(schema: &'a Schema, id: &Id) -> Option<&'a Backfill> {
+fn running_backfill<'a>(schema: &'a Schema, id: &ContinuousQueryId) -> Option<&'a Backfill> {
     let database = schema
         .databases
         .get(&id.database)

@@ -4,9 +4,9 @@
 use points::FieldType;
 
 use super::record::Record;
-use super::table::{Column, Role};
-use super::time::{Pattern, TimeFormat, Zone};
-use super::value::{NumberFormat, Syntax};
+use super::table::{ColumnRole, CsvColumn};
+use super::time::{TimeFormat, TimePattern, TimeZoneSpec};
+use super::value::{CellSyntax, NumberFormat};
 
 const ANNOTATIONS: [&str; 6] = [
     "#datatype",
@@ -22,7 +22,7 @@ pub(super) fn is_annotation(cell: &str) -> bool {
     let name = cell.split(' ').next().unwrap_or_default();
     ANNOTATIONS
         .iter()
-        .any(|known| known.eq_ignore_ascii_case(name))
+        .any(|annotation| annotation.eq_ignore_ascii_case(name))
 }
 
 /// Returns true for a header cell such as `host|tag`. `time|tag|value` is more likely a header with bars as delimiters,
@@ -44,15 +44,15 @@ pub(super) struct Annotations {
     groups: Vec<String>,
     defaults: Vec<String>,
     /// The columns of `#constant` and `#concat`.
-    added: Vec<Column>,
+    added_columns: Vec<CsvColumn>,
     /// How many of them have applied to rows already.
-    used: usize,
-    pub(super) zone: Option<Zone>,
+    used_count: usize,
+    pub(super) zone: Option<TimeZoneSpec>,
 }
 
 /// What an annotation changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Scope {
+pub(super) enum AnnotationScope {
     /// It describes the columns of a new table, whose header follows.
     NewTable,
     /// It applies to the following rows, with or without a new header.
@@ -60,25 +60,25 @@ pub(super) enum Scope {
 }
 
 impl Annotations {
-    /// Reads an annotation. `is_above_header` is false if the table before it has not ended yet, and `zone_option` is the
+    /// Reads an annotation. `is_above_header` is false if the table before it has not ended yet, and `explicit_zone` is the
     /// time zone from the options. The error is the reason why the annotation is invalid.
     pub(super) fn read(
         &mut self,
         record: &Record,
         is_above_header: bool,
-        zone_option: Option<Zone>,
-    ) -> Result<Scope, String> {
+        explicit_zone: Option<TimeZoneSpec>,
+    ) -> Result<AnnotationScope, String> {
         // `#datatype measurement,tag` also describes the first column, and `#datatype,string` does not.
-        let (name, first) = record
+        let (name, first_argument) = record
             .cell(0)
             .split_once(' ')
             .unwrap_or((record.cell(0), ""));
-        let cells = std::iter::once(first.trim_start()).chain(record.cells().skip(1));
+        let cells = std::iter::once(first_argument.trim_start()).chain(record.cells().skip(1));
         let cells: Vec<String> = cells.map(str::to_string).collect();
-        let arguments = &cells[usize::from(first.trim().is_empty())..];
+        let arguments = &cells[usize::from(first_argument.trim().is_empty())..];
         let name = name.to_ascii_lowercase();
         if !is_above_header && matches!(name.as_str(), "#datatype" | "#group" | "#default") {
-            self.forget_columns();
+            self.reset_columns();
         }
         match name.as_str() {
             "#datatype" => self.datatypes = cells,
@@ -89,52 +89,61 @@ impl Annotations {
             "#timezone" => {
                 return self.set_zone(
                     arguments.first().map_or("", |name| name.trim()),
-                    zone_option,
+                    explicit_zone,
                 );
             }
             _ => {
-                let known = ANNOTATIONS.join(", ");
+                let supported = ANNOTATIONS.join(", ");
                 return Err(format!(
-                    "unknown annotation {name:?}; the annotations are {known}, and a comment starts with \"# \""
+                    "unknown annotation {name:?}; the annotations are {supported}, and a comment starts with \"# \""
                 ));
             }
         }
-        self.added.drain(..std::mem::take(&mut self.used));
-        Ok(Scope::NewTable)
+        self.added_columns
+            .drain(..std::mem::take(&mut self.used_count));
+        Ok(AnnotationScope::NewTable)
     }
 
     /// Records that the added columns have applied to a row, so that they end with its table.
     pub(super) fn mark_used(&mut self) {
-        self.used = self.added.len();
+        self.used_count = self.added_columns.len();
     }
 
     /// Clears the annotations of the previous header's columns.
-    pub(super) fn forget_columns(&mut self) {
+    pub(super) fn reset_columns(&mut self) {
         (self.datatypes, self.groups, self.defaults) = Default::default();
     }
 
-    fn set_zone(&mut self, name: &str, zone_option: Option<Zone>) -> Result<Scope, String> {
+    fn set_zone(
+        &mut self,
+        name: &str,
+        explicit_zone: Option<TimeZoneSpec>,
+    ) -> Result<AnnotationScope, String> {
         let zone = if name.eq_ignore_ascii_case("local") {
-            zone_option.ok_or("#timezone Local depends on the computer that wrote the file; name its zone with --timezone")?
+            explicit_zone.ok_or("#timezone Local depends on the computer that wrote the file; name its zone with --timezone")?
         } else {
-            Zone::from_name(name).ok_or_else(|| {
+            TimeZoneSpec::from_name(name).ok_or_else(|| {
                 format!("#timezone {name:?} is not a zone such as -0500 or Europe/Berlin")
             })?
         };
-        if zone_option.is_some_and(|option| option != zone) {
+        if explicit_zone.is_some_and(|option| option != zone) {
             return Err(format!(
                 "#timezone {name} differs from --timezone; remove one of them"
             ));
         }
         self.zone = Some(zone);
-        Ok(Scope::FollowingRows)
+        Ok(AnnotationScope::FollowingRows)
     }
 
-    fn add_column(&mut self, arguments: &[String], is_template: bool) -> Result<Scope, String> {
+    fn add_column(
+        &mut self,
+        arguments: &[String],
+        is_template: bool,
+    ) -> Result<AnnotationScope, String> {
         let argument = |index: usize| arguments.get(index).map_or("", String::as_str);
-        let mut column = declare(argument(1), argument(0))?;
-        let is_nameless =
-            matches!(column.role, Role::Measurement | Role::Time) && argument(2).is_empty();
+        let mut column = parse_column_declaration(argument(1), argument(0))?;
+        let is_nameless = matches!(column.role, ColumnRole::Measurement | ColumnRole::Time)
+            && argument(2).is_empty();
         let value = argument(if is_nameless { 1 } else { 2 }).to_string();
         if is_nameless {
             column.name = format!("#{}", argument(0));
@@ -152,20 +161,20 @@ impl Annotations {
             column.default = value;
         }
         let is_replaced =
-            |old: &Column| old.name == column.name || is_nameless && old.role == column.role;
-        if let Some(index) = self.added.iter().position(is_replaced) {
-            if index >= self.used {
+            |old: &CsvColumn| old.name == column.name || is_nameless && old.role == column.role;
+        if let Some(index) = self.added_columns.iter().position(is_replaced) {
+            if index >= self.used_count {
                 return Err(format!("the column {:?} is added twice", column.name));
             }
-            self.added.remove(index);
-            self.used -= 1;
+            self.added_columns.remove(index);
+            self.used_count -= 1;
         }
-        self.added.push(column);
-        Ok(Scope::FollowingRows)
+        self.added_columns.push(column);
+        Ok(AnnotationScope::FollowingRows)
     }
 
     /// Returns true if the annotations or the header say which columns are tags.
-    pub(super) fn declare_tags(&self, header: &[String]) -> bool {
+    pub(super) fn declares_tags(&self, header: &[String]) -> bool {
         let is_declared = !self.datatypes.is_empty() || !self.groups.is_empty();
         is_declared
             || header
@@ -174,7 +183,7 @@ impl Annotations {
     }
 
     /// The columns of a header, followed by those that annotations add.
-    pub(super) fn columns(&self, header: &[String]) -> Result<Vec<Column>, String> {
+    pub(super) fn columns(&self, header: &[String]) -> Result<Vec<CsvColumn>, String> {
         for (name, cells) in [
             ("#datatype", &self.datatypes),
             ("#group", &self.groups),
@@ -194,9 +203,9 @@ impl Annotations {
                 ));
             }
         }
-        let first = usize::from(header.first().is_some_and(String::is_empty));
+        let first_index = usize::from(header.first().is_some_and(String::is_empty));
         let is_flux = header
-            .get(first..first + 2)
+            .get(first_index..first_index + 2)
             .is_some_and(|names| names == ["result", "table"]);
         let is_unannotated = self.datatypes.is_empty() && self.groups.is_empty();
         let has_value_column = header.iter().any(|name| name == "_value");
@@ -208,8 +217,8 @@ impl Annotations {
                 .split_once('|')
                 .filter(|_| datatype.is_empty() && !is_flux)
             {
-                Some((name, datatype)) => declare(name, datatype)?,
-                None => declare(cell, &datatype)?,
+                Some((name, datatype)) => parse_column_declaration(name, datatype)?,
+                None => parse_column_declaration(cell, &datatype)?,
             };
             if !annotation(&self.defaults).is_empty() {
                 column.default = annotation(&self.defaults);
@@ -217,16 +226,20 @@ impl Annotations {
             let is_group = annotation(&self.groups).trim() == "true";
             // In a Flux result, the columns other than `_value` identify the series.
             let is_tag = is_group || is_unannotated && has_value_column && !cell.contains('|');
-            if is_tag && matches!(column.role, Role::Field | Role::Time) {
-                column.role = Role::Tag;
+            if is_tag && matches!(column.role, ColumnRole::Field | ColumnRole::Time) {
+                column.role = ColumnRole::Tag;
             }
-            if (is_flux || has_value_column) && column.syntax == Syntax::LineProtocol {
-                column.syntax = Syntax::Inferred;
+            if (is_flux || has_value_column) && column.syntax == CellSyntax::LineProtocol {
+                column.syntax = CellSyntax::Inferred;
             }
-            let is_bound = matches!(cell.as_str(), "_start" | "_stop") && datatype != "tag";
-            if is_bound || is_flux && (first..first + 2).contains(&index) && datatype != "tag" {
+            let is_range_bound = matches!(cell.as_str(), "_start" | "_stop") && datatype != "tag";
+            if is_range_bound
+                || is_flux && (first_index..first_index + 2).contains(&index) && datatype != "tag"
+            {
                 column.skip("the columns result, table, _start and _stop describe a Flux query and are not stored".to_string());
-            } else if column.name.is_empty() && matches!(column.role, Role::Field | Role::Tag) {
+            } else if column.name.is_empty()
+                && matches!(column.role, ColumnRole::Field | ColumnRole::Tag)
+            {
                 column.skip(format!(
                     "column {} has no name and is not stored",
                     index + 1
@@ -235,24 +248,24 @@ impl Annotations {
             column.apply_flux_name();
             columns.push(column);
         }
-        columns.extend(self.added.iter().cloned());
-        keep_one(&mut columns, Role::Time, "_time");
-        keep_one(&mut columns, Role::Measurement, "_measurement");
+        columns.extend(self.added_columns.iter().cloned());
+        keep_single_role(&mut columns, ColumnRole::Time, "_time");
+        keep_single_role(&mut columns, ColumnRole::Measurement, "_measurement");
         Ok(columns)
     }
 }
 
 /// A point has one time and one measurement. As in InfluxDB, the last such column counts unless one has Flux's name for
 /// it. InfluxDB drops the others; here they are stored as text.
-fn keep_one(columns: &mut [Column], role: Role, flux_name: &str) {
-    let has_role = |column: &Column| column.role == role;
-    let named = columns
+fn keep_single_role(columns: &mut [CsvColumn], role: ColumnRole, flux_name: &str) {
+    let has_role = |column: &CsvColumn| column.role == role;
+    let flux_index = columns
         .iter()
         .position(|column| has_role(column) && column.name == flux_name);
-    let kept = named.or(columns.iter().rposition(has_role));
+    let retained_index = flux_index.or(columns.iter().rposition(has_role));
     for (index, column) in columns.iter_mut().enumerate() {
-        if has_role(column) && Some(index) != kept {
-            column.role = Role::Field;
+        if has_role(column) && Some(index) != retained_index {
+            column.role = ColumnRole::Field;
             column.note = Some(format!(
                 "column {:?} is stored as a string field, because a later column has the same role",
                 column.name
@@ -262,7 +275,7 @@ fn keep_one(columns: &mut [Column], role: Role, flux_name: &str) {
 }
 
 /// Creates a column from a data type of the form `type:format|default`.
-fn declare(name: &str, datatype: &str) -> Result<Column, String> {
+fn parse_column_declaration(name: &str, datatype: &str) -> Result<CsvColumn, String> {
     let (datatype, default) = datatype.split_once('|').unwrap_or((datatype, ""));
     let (kind, format) = datatype.split_once(':').unwrap_or((datatype.trim(), ""));
     let invalid =
@@ -275,20 +288,23 @@ fn declare(name: &str, datatype: &str) -> Result<Column, String> {
             separators: strict.unwrap_or(format).to_string(),
             is_strict: strict.is_some(),
         };
-        (Role::Field, Syntax::Number(field_type, format))
+        (ColumnRole::Field, CellSyntax::Number(field_type, format))
     };
     let mut time_format = None;
     let (role, syntax) = match (kind, format) {
-        ("measurement", "") => (Role::Measurement, Syntax::String),
-        ("tag", "") => (Role::Tag, Syntax::String),
-        ("ignore" | "ignored", "") => (Role::Skipped, Syntax::String),
-        ("" | "field", "") => (Role::Field, Syntax::LineProtocol),
-        ("string" | "base64Binary", "") => (Role::Field, Syntax::String),
-        ("duration", "") => (Role::Field, Syntax::Duration),
+        ("measurement", "") => (ColumnRole::Measurement, CellSyntax::String),
+        ("tag", "") => (ColumnRole::Tag, CellSyntax::String),
+        ("ignore" | "ignored", "") => (ColumnRole::Skipped, CellSyntax::String),
+        ("" | "field", "") => (ColumnRole::Field, CellSyntax::LineProtocol),
+        ("string" | "base64Binary", "") => (ColumnRole::Field, CellSyntax::String),
+        ("duration", "") => (ColumnRole::Field, CellSyntax::Duration),
         ("double", _) => number(FieldType::Float),
         ("long", _) => number(FieldType::Integer),
         ("unsignedLong", _) => number(FieldType::Unsigned),
-        ("boolean", "") => (Role::Field, Syntax::Boolean(Vec::new(), Vec::new())),
+        ("boolean", "") => (
+            ColumnRole::Field,
+            CellSyntax::Boolean(Vec::new(), Vec::new()),
+        ),
         ("boolean", _) => {
             let (truthy, falsy) = format
                 .split_once(':')
@@ -299,19 +315,22 @@ fn declare(name: &str, datatype: &str) -> Result<Column, String> {
                     .map(str::to_string)
                     .collect()
             };
-            (Role::Field, Syntax::Boolean(words(truthy), words(falsy)))
+            (
+                ColumnRole::Field,
+                CellSyntax::Boolean(words(truthy), words(falsy)),
+            )
         }
         ("dateTime" | "time", _) => {
             time_format = Some(match format.trim() {
                 "" | "number" | "RFC3339" | "RFC3339Nano" => TimeFormat::DateOrUnix(1),
                 layout => {
-                    let pattern = Pattern::from_go_layout(layout);
+                    let pattern = TimePattern::from_go_layout(layout);
                     TimeFormat::Pattern(pattern.map_err(|_| {
                         invalid("write the layout as in Go, such as 2006-01-02 15:04:05")
                     })?)
                 }
             });
-            (Role::Time, Syntax::String)
+            (ColumnRole::Time, CellSyntax::String)
         }
         _ => {
             return Err(invalid(
@@ -319,29 +338,29 @@ fn declare(name: &str, datatype: &str) -> Result<Column, String> {
             ));
         }
     };
-    Ok(Column {
+    Ok(CsvColumn {
         syntax,
         default: default.to_string(),
         time_format,
-        ..Column::new(name, role)
+        ..CsvColumn::new(name, role)
     })
 }
 
-impl Column {
+impl CsvColumn {
     /// Assigns the role that Flux gives to a name.
     fn apply_flux_name(&mut self) {
         self.role = match self.name.as_str() {
-            _ if self.role == Role::Skipped => return,
-            "_time" => Role::Time,
-            "_measurement" => Role::Measurement,
-            "_field" => Role::FieldName,
-            "_value" => Role::FieldValue,
+            _ if self.role == ColumnRole::Skipped => return,
+            "_time" => ColumnRole::Time,
+            "_measurement" => ColumnRole::Measurement,
+            "_field" => ColumnRole::FieldName,
+            "_value" => ColumnRole::FieldValue,
             _ => return,
         };
     }
 
     fn skip(&mut self, note: String) {
-        self.role = Role::Skipped;
+        self.role = ColumnRole::Skipped;
         self.note = Some(note);
     }
 }

@@ -29,17 +29,22 @@ impl Dialect {
                 .split([',', ';', '\t'])
                 .map(|cell| cell.trim_matches('"'))
         };
-        let has = |name: &str| cells().any(|cell| cell == name);
+        let has_cell = |name: &str| cells().any(|cell| cell == name);
         // A line of line protocol may follow a comment, and may contain any of these words. It also contains a `=`.
         let is_header = !first.contains('=');
-        let is_flux = has("_time") && (has("_measurement") || has("result") && has("table"));
+        let is_flux = has_cell("_time")
+            && (has_cell("_measurement") || has_cell("result") && has_cell("table"));
         if cells().next().is_some_and(is_annotation)
             || is_header && (is_flux || cells().any(is_typed_name))
         {
             Self::Annotated
         } else if first.starts_with("name,time,") || first.starts_with("name,tags,time,") {
             Self::InfluxV1
-        } else if is_header && follows_comment && first.starts_with("time,") && is_series(text) {
+        } else if is_header
+            && follows_comment
+            && first.starts_with("time,")
+            && starts_with_series_comment(text)
+        {
             Self::Query
         } else {
             Self::Plain
@@ -49,7 +54,7 @@ impl Dialect {
 
 /// Returns true if the text starts with a single comment of the form `# measurement,` or `# measurement,tag=value`.
 /// Any other comment is the title of a plain table.
-fn is_series(text: &str) -> bool {
+fn starts_with_series_comment(text: &str) -> bool {
     let mut lines = text.trim_start().lines();
     let is_key = |line: &str| line.ends_with(',') || line.contains(',') && line.contains('=');
     lines.next().is_some_and(is_key) && lines.next().is_some_and(|line| line.starts_with("time,"))

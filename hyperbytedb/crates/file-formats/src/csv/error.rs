@@ -10,12 +10,12 @@ use super::Conflicts;
 
 /// A cell that illustrates an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Cell {
+pub struct ExampleCell {
     pub line: u64,
     pub value: String,
 }
 
-impl Cell {
+impl ExampleCell {
     pub(super) fn new(line: u64, value: &str) -> Self {
         Self {
             line,
@@ -24,7 +24,7 @@ impl Cell {
     }
 }
 
-impl fmt::Display for Cell {
+impl fmt::Display for ExampleCell {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?} (line {})", self.value, self.line)
     }
@@ -36,12 +36,15 @@ pub(super) fn excerpt(text: &str) -> String {
 }
 
 /// Quotes an item of a list option, so that advice can be pasted into a shell.
-fn argument(item: &str) -> String {
+fn shell_quote_item(item: &str) -> String {
     format!("'{}'", item.replace(',', "\\,").replace('\'', "'\\''"))
 }
 
 fn types_option(column: &str, field_type: &str) -> String {
-    format!("--types {}", argument(&format!("{column}={field_type}")))
+    format!(
+        "--types {}",
+        shell_quote_item(&format!("{column}={field_type}"))
+    )
 }
 
 /// An error that prevents the import of a whole file, with advice on how to resolve it.
@@ -70,7 +73,7 @@ pub enum CsvError {
     #[error("no row can be imported; line {line}: {error}")]
     NoValidRow { line: u64, error: RowError },
     #[error("--{option} {value}: {reason}")]
-    Option {
+    InvalidOption {
         option: &'static str,
         value: String,
         reason: String,
@@ -116,23 +119,23 @@ pub enum CsvError {
     #[error("column {column:?}: {cell} can be read as different times; choose with {choices}")]
     AmbiguousTime {
         column: String,
-        cell: Cell,
+        cell: ExampleCell,
         choices: String,
     },
     #[error(
         "column {column:?}: {cell} does not have the same format as the other times; use --time-format to choose one"
     )]
-    MixedTimes { column: String, cell: Cell },
+    MixedTimes { column: String, cell: ExampleCell },
     #[error("column {column:?}: cannot read {cell} as a time; use --time-format to describe it")]
-    UnreadableTime { column: String, cell: Cell },
+    UnreadableTime { column: String, cell: ExampleCell },
     #[error(
         "column {column:?}: {cell} looks like a period; use --period-start to store its start. If it ends with a UTC offset, give --time-format a pattern with %z"
     )]
-    Period { column: String, cell: Cell },
+    Period { column: String, cell: ExampleCell },
     #[error(
         "column {column:?}: the zone abbreviation in {cell} does not match the time zone in use; set --timezone to a zone that uses this abbreviation at that time, such as Europe/Berlin for CET and CEST"
     )]
-    ZoneAbbreviation { column: String, cell: Cell },
+    ZoneAbbreviation { column: String, cell: ExampleCell },
     #[error(
         "line {line}: this local time occurs twice, because clocks are set back, and the order of rows does not resolve the ambiguity; use --ambiguous-time 'earlier' or --ambiguous-time 'later'"
     )]
@@ -140,43 +143,47 @@ pub enum CsvError {
     #[error(
         "column {column:?}: the separator in {cell} may mark decimals or thousands; use --decimal . or --decimal , to name the decimal separator"
     )]
-    AmbiguousDecimal { column: String, cell: Cell },
+    AmbiguousDecimal { column: String, cell: ExampleCell },
     #[error(
         "column {column:?} has both numbers and {cell}; use --missing {} if it marks a missing value, or {} to store the column as text",
-        argument(&cell.value), types_option(column, "string")
+        shell_quote_item(&cell.value), types_option(column, "string")
     )]
-    PlaceholderAmongNumbers { column: String, cell: Cell },
+    PlaceholderAmongNumbers { column: String, cell: ExampleCell },
     #[error(
         "column {column:?}: {cell} may be a negative number; use --accounting to read it as one, or {} to store the column as text",
         types_option(column, "string")
     )]
-    AccountingNumber { column: String, cell: Cell },
+    AccountingNumber { column: String, cell: ExampleCell },
     #[error(
         "column {column:?} has both numbers and {cell}; correct that value, or use {} to store the column as text",
         types_option(column, "string")
     )]
-    TextAmongNumbers { column: String, cell: Cell },
+    TextAmongNumbers { column: String, cell: ExampleCell },
     #[error(
         "column {column:?}: {cell} may be a code or a list, which a float would not preserve; use {}, {}, {} or --tags {}",
         types_option(column, "string"),
         types_option(column, "integer"),
         types_option(column, "float"),
-        argument(column)
+        shell_quote_item(column)
     )]
-    CodeOrNumber { column: String, cell: Cell },
+    CodeOrNumber { column: String, cell: ExampleCell },
     #[error(
         "column {column:?} has text, such as {cell}; use --tags {} if it identifies the series, or --tags '' to store it as a field",
-        argument(column)
+        shell_quote_item(column)
     )]
-    TagOrField { column: String, cell: Cell },
+    TagOrField { column: String, cell: ExampleCell },
     #[error("{0}. To import the file as it is, use --tags ''")]
     Conflicts(Conflicts),
 }
 
 impl CsvError {
-    pub(super) fn option(option: &'static str, value: &str, reason: impl Into<String>) -> Self {
-        Self::Option {
-            option,
+    pub(super) fn invalid_option(
+        invalid_option: &'static str,
+        value: &str,
+        reason: impl Into<String>,
+    ) -> Self {
+        Self::InvalidOption {
+            option: invalid_option,
             value: value.to_string(),
             reason: reason.into(),
         }
@@ -189,13 +196,13 @@ pub enum RowError {
     #[error("the time, or a part of it, is missing")]
     NoTime,
     #[error("cannot read {0:?} as a time")]
-    Time(String),
+    InvalidTime(String),
     #[error("{0:?} is not a period")]
-    NoPeriod(String),
+    InvalidPeriod(String),
     #[error("{0:?} does not exist in the time zone, because clocks are set forward")]
     NonexistentTime(String),
     #[error("column {column:?}: {value:?} is not {expected}")]
-    Value {
+    InvalidValue {
         column: String,
         value: String,
         expected: &'static str,

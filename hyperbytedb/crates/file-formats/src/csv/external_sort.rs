@@ -7,22 +7,22 @@ use std::io::{self, BufWriter, Write};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-pub(super) type Entry = [u64; 5];
+pub(super) type SortEntry = [u64; 5];
 
-const ENTRY_BYTES: usize = size_of::<Entry>();
+const ENTRY_BYTES: usize = size_of::<SortEntry>();
 /// Keeps reads efficient when there are very many runs.
-const READ_ENTRIES_MIN: usize = 64;
+const MIN_READ_ENTRIES: usize = 64;
 
 pub(super) struct ExternalSorter {
     /// The number of entries to hold in memory.
     capacity: usize,
-    entries: Vec<Entry>,
+    entries: Vec<SortEntry>,
     file: Option<File>,
-    runs: Vec<Run>,
+    runs: Vec<SortedRun>,
 }
 
 /// The unread part of a sorted run.
-struct Run {
+struct SortedRun {
     /// Its position in the file.
     bytes: Range<u64>,
     buffer: Vec<u8>,
@@ -39,7 +39,7 @@ impl ExternalSorter {
         }
     }
 
-    pub(super) fn push(&mut self, entry: Entry) -> io::Result<()> {
+    pub(super) fn push(&mut self, entry: SortEntry) -> io::Result<()> {
         if self.entries.len() >= self.capacity {
             self.spill()?;
         }
@@ -53,7 +53,7 @@ impl ExternalSorter {
             empty => empty.insert(tempfile::tempfile()?),
         };
         let start = self.runs.last().map_or(0, |run| run.bytes.end);
-        self.runs.push(Run {
+        self.runs.push(SortedRun {
             bytes: start..start + (self.entries.len() * ENTRY_BYTES) as u64,
             buffer: Vec::new(),
             offset: 0,
@@ -67,7 +67,7 @@ impl ExternalSorter {
     }
 
     /// Visits all entries in ascending order.
-    pub(super) fn finish(mut self, mut visit: impl FnMut(Entry)) -> io::Result<()> {
+    pub(super) fn finish(mut self, mut visit: impl FnMut(SortEntry)) -> io::Result<()> {
         if self.file.is_some() {
             self.spill()?;
         }
@@ -77,7 +77,7 @@ impl ExternalSorter {
             return Ok(());
         };
         drop(self.entries);
-        let read_bytes = (self.capacity / self.runs.len()).max(READ_ENTRIES_MIN) * ENTRY_BYTES;
+        let read_bytes = (self.capacity / self.runs.len()).max(MIN_READ_ENTRIES) * ENTRY_BYTES;
         let mut heads = BinaryHeap::new();
         for (index, run) in self.runs.iter_mut().enumerate() {
             heads.extend(
@@ -97,8 +97,8 @@ impl ExternalSorter {
     }
 }
 
-impl Run {
-    fn next(&mut self, file: &File, read_bytes: usize) -> io::Result<Option<Entry>> {
+impl SortedRun {
+    fn next(&mut self, file: &File, read_bytes: usize) -> io::Result<Option<SortEntry>> {
         if self.offset == self.buffer.len() {
             let length = (self.bytes.end - self.bytes.start).min(read_bytes as u64);
             if length == 0 {
@@ -124,7 +124,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn entries_are_sorted_with_any_capacity(
+        fn sorter_sorts_with_any_capacity(
             mut entries in prop::collection::vec(prop::array::uniform5(0..4_u64), 0..400),
             capacity in 1..300_usize,
         ) {

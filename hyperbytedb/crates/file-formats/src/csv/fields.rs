@@ -6,67 +6,72 @@ use foldhash::fast::RandomState;
 use points::FieldType;
 
 use super::CsvOptions;
-use super::error::{Cell, CsvError};
-use super::number::{DecimalMark, NumberShape, exceeds_float, from_accounting, has_leading_zero};
+use super::error::{CsvError, ExampleCell};
+use super::number::{
+    DecimalMark, NumberShape, exceeds_float, has_leading_zero, normalize_accounting,
+};
 use super::value::{is_boolean, is_nan};
 
 /// An example for each decimal separator.
 #[derive(Default)]
-struct ByMark {
-    point: Option<Cell>,
-    comma: Option<Cell>,
+struct ExamplesByMark {
+    point: Option<ExampleCell>,
+    comma: Option<ExampleCell>,
 }
 
-impl ByMark {
-    fn get(&self, mark: DecimalMark) -> Option<&Cell> {
+impl ExamplesByMark {
+    fn get(&self, mark: DecimalMark) -> Option<&ExampleCell> {
         match mark {
             DecimalMark::Point => self.point.as_ref(),
             DecimalMark::Comma => self.comma.as_ref(),
         }
     }
 
-    fn slot(&mut self, mark: DecimalMark) -> &mut Option<Cell> {
+    fn slot(&mut self, mark: DecimalMark) -> &mut Option<ExampleCell> {
         match mark {
             DecimalMark::Point => &mut self.point,
             DecimalMark::Comma => &mut self.comma,
         }
     }
 
-    fn any(&self) -> Option<&Cell> {
+    fn first(&self) -> Option<&ExampleCell> {
         self.point.as_ref().or(self.comma.as_ref())
     }
 }
 
 /// A field, with the first example of each kind of value that it has.
 #[derive(Default)]
-pub(super) struct Field {
+pub(super) struct FieldProfile {
     measurement: String,
     pub(super) name: String,
     /// The type from the options or, after the survey, the inferred one.
     pub(super) field_type: Option<FieldType>,
-    pub(super) is_type_given: bool,
+    pub(super) has_explicit_type: bool,
     has_numbers: bool,
     /// True if a number such as `1,234.5` or `1,234,567` shows that thousands are grouped.
-    has_certain_groups: bool,
-    integer: Option<Cell>,
-    requires: ByMark,
-    ambiguous: ByMark,
-    triple: ByMark,
-    groups: Option<Cell>,
-    leading_zero: Option<Cell>,
-    exceeds_float: Option<Cell>,
-    boolean: Option<Cell>,
+    has_thousands_grouping: bool,
+    integer: Option<ExampleCell>,
+    requires_mark: ExamplesByMark,
+    ambiguous: ExamplesByMark,
+    three_groups: ExamplesByMark,
+    many_groups: Option<ExampleCell>,
+    leading_zero: Option<ExampleCell>,
+    exceeds_float: Option<ExampleCell>,
+    boolean: Option<ExampleCell>,
     /// A text without digits, such as `n/a`.
-    word: Option<Cell>,
+    word: Option<ExampleCell>,
     /// A text with digits, such as `<0.1`.
-    other_text: Option<Cell>,
+    other_text: Option<ExampleCell>,
 }
 
-impl Field {
+impl FieldProfile {
     /// Records a value.
     pub(super) fn observe(&mut self, line: u64, text: &str, options: &CsvOptions) {
         let text = text.trim();
-        let negative = options.accounting.then(|| from_accounting(text)).flatten();
+        let negative = options
+            .accounting
+            .then(|| normalize_accounting(text))
+            .flatten();
         let number = negative.as_deref().unwrap_or(text);
         let shape = NumberShape::detect(number);
         let shape = shape.filter(|shape| options.decimal.is_none_or(|mark| shape.allows(mark)));
@@ -75,25 +80,25 @@ impl Field {
             Some(NumberShape::Integer) if exceeds_float(number) => &mut self.exceeds_float,
             Some(NumberShape::Integer) if has_leading_zero(number) => &mut self.leading_zero,
             Some(NumberShape::Integer) => &mut self.integer,
-            Some(NumberShape::Requires(mark)) => {
-                self.has_certain_groups |=
+            Some(NumberShape::RequiresMark(mark)) => {
+                self.has_thousands_grouping |=
                     number.len() > 6 && number.contains(mark.opposite().symbol());
-                self.requires.slot(mark)
+                self.requires_mark.slot(mark)
             }
             Some(NumberShape::Ambiguous(mark)) => self.ambiguous.slot(mark),
-            Some(NumberShape::Triple(mark)) => self.triple.slot(mark),
-            Some(NumberShape::Groups(_)) => &mut self.groups,
+            Some(NumberShape::ThreeGroups(mark)) => self.three_groups.slot(mark),
+            Some(NumberShape::ManyGroups(_)) => &mut self.many_groups,
             None if is_nan(text) => return,
             None if is_boolean(text) => &mut self.boolean,
             // `#DIV/0!` is an error of a spreadsheet.
             None if text.contains(char::is_numeric) && text != "#DIV/0!" => &mut self.other_text,
             None => &mut self.word,
         };
-        example.get_or_insert_with(|| Cell::new(line, text));
+        example.get_or_insert_with(|| ExampleCell::new(line, text));
     }
 
     /// The first value of a field that has only text and no type from the options.
-    pub(super) fn untyped_text(&self) -> Option<&Cell> {
+    pub(super) fn untyped_text(&self) -> Option<&ExampleCell> {
         let text = self.word.as_ref().or(self.other_text.as_ref());
         text.filter(|_| !self.has_numbers && self.field_type.is_none())
     }
@@ -107,7 +112,7 @@ impl Field {
         let column = self.name.clone();
         // Only a text without digits gets the advice to drop it.
         if let Some(cell) = self.other_text.clone().or(self.boolean.clone()) {
-            return Err(match from_accounting(&cell.value) {
+            return Err(match normalize_accounting(&cell.value) {
                 Some(_) => CsvError::AccountingNumber { column, cell },
                 None => CsvError::TextAmongNumbers { column, cell },
             });
@@ -115,12 +120,16 @@ impl Field {
         if let Some(cell) = self.word.clone() {
             return Err(CsvError::PlaceholderAmongNumbers { column, cell });
         }
-        let has_fractions = self.requires.any().or(self.ambiguous.any()).is_some();
+        let has_fractions = self
+            .requires_mark
+            .first()
+            .or(self.ambiguous.first())
+            .is_some();
         let code = self.leading_zero.as_ref().filter(|_| !has_fractions);
         match self
             .exceeds_float
             .as_ref()
-            .or(self.groups.as_ref())
+            .or(self.many_groups.as_ref())
             .or(code)
             .cloned()
         {
@@ -133,44 +142,50 @@ impl Field {
     ///
     /// Dropping a separator multiplies a value by 1,000, so the column itself must support that: it has numbers
     /// that are certainly grouped, or whole ones. A column of coordinates such as `52.520` in a German file has neither.
-    fn doubtful_number(&self, mark: DecimalMark) -> Option<&Cell> {
-        let other = mark.opposite();
-        let contrary = self.requires.get(other).or(self.triple.get(other));
+    fn suspect_number(&self, mark: DecimalMark) -> Option<&ExampleCell> {
+        let opposite_mark = mark.opposite();
+        let contradicting = self
+            .requires_mark
+            .get(opposite_mark)
+            .or(self.three_groups.get(opposite_mark));
         let unsupported = self
-            .triple
+            .three_groups
             .get(mark)
             .or(self.grouped_number(mark).filter(|_| self.integer.is_none()));
-        contrary.or(unsupported.filter(|_| !self.has_certain_groups))
+        contradicting.or(unsupported.filter(|_| !self.has_thousands_grouping))
     }
 
     /// An ambiguous number among integers, and what its separator marks given this decimal separator.
-    pub(super) fn inferred_separator(&self, mark: DecimalMark) -> Option<(&Cell, &'static str)> {
-        let is_unproven = self.integer.is_some() && self.requires.any().is_none();
+    pub(super) fn inferred_separator(
+        &self,
+        mark: DecimalMark,
+    ) -> Option<(&ExampleCell, &'static str)> {
+        let is_unproven = self.integer.is_some() && self.requires_mark.first().is_none();
         let decimal = self.ambiguous.get(mark).filter(|_| is_unproven);
         let grouped = self.grouped_number(mark).map(|cell| (cell, "thousands"));
         grouped.or(decimal.map(|cell| (cell, "decimals")))
     }
 
     /// A number such as `1,234` whose separator is dropped with this decimal separator.
-    fn grouped_number(&self, mark: DecimalMark) -> Option<&Cell> {
+    fn grouped_number(&self, mark: DecimalMark) -> Option<&ExampleCell> {
         self.ambiguous
             .get(mark.opposite())
-            .filter(|_| !self.has_certain_groups)
+            .filter(|_| !self.has_thousands_grouping)
     }
 }
 
 /// The fields of a file, by measurement and name.
 #[derive(Default)]
-pub(super) struct Fields {
+pub(super) struct FieldProfiles {
     index: HashMap<String, HashMap<String, usize, RandomState>, RandomState>,
-    pub(super) all: Vec<Field>,
+    pub(super) profiles: Vec<FieldProfile>,
 }
 
 /// The field that each column had in the previous row, which saves a lookup for almost every cell.
 #[derive(Default)]
 pub(super) struct FieldCache(Vec<usize>);
 
-impl Fields {
+impl FieldProfiles {
     /// Finds the position in `all` of the field in a column.
     pub(super) fn find(
         &self,
@@ -182,7 +197,7 @@ impl Fields {
         if column >= cache.0.len() {
             cache.0.resize(column + 1, 0);
         }
-        let cached = self.all.get(cache.0[column]);
+        let cached = self.profiles.get(cache.0[column]);
         if !cached.is_some_and(|field| field.name == name && field.measurement == measurement) {
             cache.0[column] = *self.index.get(measurement)?.get(name)?;
         }
@@ -197,21 +212,21 @@ impl Fields {
         field_type: Option<FieldType>,
     ) -> usize {
         let names = self.index.entry(measurement.to_string()).or_default();
-        names.insert(name.to_string(), self.all.len());
-        self.all.push(Field {
+        names.insert(name.to_string(), self.profiles.len());
+        self.profiles.push(FieldProfile {
             measurement: measurement.to_string(),
             name: name.to_string(),
             field_type,
-            is_type_given: field_type.is_some(),
-            ..Field::default()
+            has_explicit_type: field_type.is_some(),
+            ..FieldProfile::default()
         });
-        self.all.len() - 1
+        self.profiles.len() - 1
     }
 
     /// Gives a type to each field that has none from the options.
     pub(super) fn infer_types(&mut self) -> Result<(), CsvError> {
         for field in self
-            .all
+            .profiles
             .iter_mut()
             .filter(|field| field.field_type.is_none())
         {
@@ -221,14 +236,14 @@ impl Fields {
     }
 
     /// The fields that are stored as numbers and whose notation is not declared.
-    pub(super) fn numeric(&self) -> impl Iterator<Item = &Field> + Clone {
-        let is_text = |field: &Field| {
+    pub(super) fn numeric(&self) -> impl Iterator<Item = &FieldProfile> + Clone {
+        let is_text = |field: &FieldProfile| {
             matches!(
                 field.field_type,
                 Some(FieldType::String | FieldType::Boolean)
             )
         };
-        self.all
+        self.profiles
             .iter()
             .filter(move |field| field.has_numbers && !is_text(field))
     }
@@ -237,18 +252,18 @@ impl Fields {
     pub(super) fn infer_mark(&self, default: Option<DecimalMark>) -> Result<DecimalMark, CsvError> {
         let is_required = |mark: &DecimalMark| {
             self.numeric()
-                .any(|field| field.requires.get(*mark).is_some())
+                .any(|field| field.requires_mark.get(*mark).is_some())
         };
         let mark = [DecimalMark::Point, DecimalMark::Comma]
             .into_iter()
             .find(is_required)
             .or(default);
         for field in self.numeric() {
-            let doubtful = match mark {
-                Some(mark) => field.doubtful_number(mark),
-                None => field.ambiguous.any().or(field.triple.any()),
+            let suspect = match mark {
+                Some(mark) => field.suspect_number(mark),
+                None => field.ambiguous.first().or(field.three_groups.first()),
             };
-            if let Some(cell) = doubtful.cloned() {
+            if let Some(cell) = suspect.cloned() {
                 let column = field.name.clone();
                 return Err(CsvError::AmbiguousDecimal { column, cell });
             }

@@ -8,14 +8,14 @@ use super::table::{find_column, is_time_name, unique_names};
 use super::{CsvError, CsvOptions, Dialect};
 
 /// The header must be among this many rows.
-const ROWS_MAX: usize = 1000;
+const MAX_SAMPLE_ROWS: usize = 1000;
 /// The number of rows, such as units, that may stand between the header and the data.
-pub(super) const UNIT_ROWS_MAX: usize = 4;
+pub(super) const MAX_UNIT_ROWS: usize = 4;
 const DELIMITERS: [u8; 4] = *b",;\t|";
 
 /// How to start reading a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Layout {
+pub(super) struct FileLayout {
     pub(super) dialect: Dialect,
     pub(super) delimiter: u8,
     /// The number of lines before the header, or before the data if an option names the columns.
@@ -25,12 +25,12 @@ pub(super) struct Layout {
 }
 
 /// The first rows of a file, as split by one delimiter.
-struct Sample {
+struct RowSample {
     delimiter: u8,
     rows: Vec<Record>,
 }
 
-impl Layout {
+impl FileLayout {
     /// Determines the layout from the first bytes of a file.
     pub(super) fn detect(head: &[u8], options: &CsvOptions) -> Result<Self, CsvError> {
         let head = String::from_utf8_lossy(head);
@@ -56,8 +56,8 @@ impl Layout {
         };
         let samples = delimiters
             .iter()
-            .map(|delimiter| Sample::new(&rest, *delimiter));
-        let samples: Vec<Sample> = samples.collect();
+            .map(|delimiter| RowSample::new(&rest, *delimiter));
+        let samples: Vec<RowSample> = samples.collect();
         if !options.columns.is_empty() {
             let delimiter = delimiter_for_columns(&samples, &options.columns)?;
             return Ok(Self {
@@ -89,12 +89,12 @@ impl Layout {
         }
         let headers = samples
             .iter()
-            .filter_map(|sample| Some((sample, sample.header(options)?)));
-        let rank = |(_, (header, has_data)): &(&Sample, (&Record, bool))| {
+            .filter_map(|sample| Some((sample, sample.find_header(options)?)));
+        let rank = |(_, (header, has_data)): &(&RowSample, (&Record, bool))| {
             (*has_data, Reverse(header.line), header.width())
         };
         let Some((sample, (header, _))) = headers.max_by_key(rank) else {
-            return Err(missing_header(&samples, options));
+            return Err(missing_header_error(&samples, options));
         };
         if samples.iter().any(|sample| sample.has_data_above(header)) {
             return Err(CsvError::DataAboveHeader {
@@ -110,13 +110,13 @@ impl Layout {
     }
 }
 
-impl Sample {
+impl RowSample {
     fn new(text: &str, delimiter: u8) -> Self {
         let mut reader = RecordReader::new(Box::new(text.as_bytes()), delimiter, Dialect::Plain);
         let mut rows = Vec::new();
         let mut record = Record::default();
         // With the wrong delimiter, quoting looks broken. With the right one, the survey reports it.
-        while rows.len() < ROWS_MAX && reader.read(&mut record).unwrap_or(false) {
+        while rows.len() < MAX_SAMPLE_ROWS && reader.read(&mut record).unwrap_or(false) {
             if record.width() > 0 {
                 rows.push(std::mem::take(&mut record));
             }
@@ -153,23 +153,23 @@ impl Sample {
 
     /// The first row that names the time column and has data below it. A title such as `Date,2026-01-31` also names
     /// the time, but has none. If no such row has data, returns the first with `false`.
-    fn header(&self, options: &CsvOptions) -> Option<(&Record, bool)> {
+    fn find_header(&self, options: &CsvOptions) -> Option<(&Record, bool)> {
         let rows = self.rows.iter().enumerate();
         let candidates = rows.filter_map(|(index, row)| Some((index, time_column(row, options)?)));
         let has_data = |(index, time): &(usize, usize)| {
-            let below = self.rows[index + 1..].iter().take(UNIT_ROWS_MAX + 1);
-            let mut below = below.take_while(|row| {
+            let rows_below = self.rows[index + 1..].iter().take(MAX_UNIT_ROWS + 1);
+            let mut rows_below = rows_below.take_while(|row| {
                 time_column(row, options).is_none() || resembles_time(row.cell(*time))
             });
-            below.any(|row| {
+            rows_below.any(|row| {
                 row.width() <= self.rows[*index].len() && resembles_time(row.cell(*time))
             })
         };
-        let found = candidates
+        let best = candidates
             .clone()
             .find(has_data)
             .or_else(|| candidates.clone().next());
-        found.map(|candidate| (&self.rows[candidate.0], has_data(&candidate)))
+        best.map(|candidate| (&self.rows[candidate.0], has_data(&candidate)))
     }
 }
 
@@ -191,8 +191,8 @@ fn time_column(row: &Record, options: &CsvOptions) -> Option<usize> {
         .filter(|_| positions.all(|position| position.is_some()))
 }
 
-fn delimiter_for_columns(samples: &[Sample], columns: &[String]) -> Result<u8, CsvError> {
-    let fitting_rows = |sample: &&Sample| {
+fn delimiter_for_columns(samples: &[RowSample], columns: &[String]) -> Result<u8, CsvError> {
+    let fitting_rows = |sample: &&RowSample| {
         let fits = |row: &&Record| (row.width()..=row.len()).contains(&columns.len());
         sample.rows.iter().filter(fits).count()
     };
@@ -200,17 +200,25 @@ fn delimiter_for_columns(samples: &[Sample], columns: &[String]) -> Result<u8, C
     match samples.iter().max_by_key(fitting_rows) {
         Some(sample) if fitting_rows(&sample) > 0 => Ok(sample.delimiter),
         _ => {
-            let cells = samples.iter().map(Sample::typical_width).max().unwrap_or(0);
+            let cells = samples
+                .iter()
+                .map(RowSample::typical_width)
+                .max()
+                .unwrap_or(0);
             let reason = format!(
                 "the option lists {} names, but the first row has {cells} cells",
                 columns.len()
             );
-            Err(CsvError::option("columns", &columns.join(","), reason))
+            Err(CsvError::invalid_option(
+                "columns",
+                &columns.join(","),
+                reason,
+            ))
         }
     }
 }
 
-fn missing_header(samples: &[Sample], options: &CsvOptions) -> CsvError {
+fn missing_header_error(samples: &[RowSample], options: &CsvOptions) -> CsvError {
     let rows = samples.iter().flat_map(|sample| &sample.rows);
     // The header is probably the first of the rows with the most names.
     let is_name = |cell: &&str| !cell.is_empty() && !resembles_time(cell);

@@ -32,23 +32,25 @@ pub(super) enum NumberShape {
     /// Reads the same with either decimal separator: `12`, `1 234`.
     Integer,
     /// Needs this decimal separator: `21.5`, `1,234,567`.
-    Requires(DecimalMark),
+    RequiresMark(DecimalMark),
     /// Has this separator, which may mark decimals or thousands: `1.234`.
     Ambiguous(DecimalMark),
     /// A number with this decimal separator, or a list of three: `118,118,118`.
-    Triple(DecimalMark),
+    ThreeGroups(DecimalMark),
     /// Four or more groups of digits, as in a list or an IP address. As a number it needs this decimal separator.
-    Groups(Option<DecimalMark>),
+    ManyGroups(Option<DecimalMark>),
 }
 
 impl NumberShape {
     /// Classifies a text; `None` if it is not a number.
     pub(super) fn detect(text: &str) -> Option<Self> {
-        if let Some((whole, mark, fraction)) = split_simple(text) {
+        if let Some((integer_part, mark, fraction)) = split_simple(text) {
             return Some(match mark {
                 None => Self::Integer,
-                Some(mark) if is_first_group(whole) && fraction.len() == 3 => Self::Ambiguous(mark),
-                Some(mark) => Self::Requires(mark),
+                Some(mark) if is_first_group(integer_part) && fraction.len() == 3 => {
+                    Self::Ambiguous(mark)
+                }
+                Some(mark) => Self::RequiresMark(mark),
             });
         }
         let (point, comma) = (
@@ -67,10 +69,10 @@ impl NumberShape {
         let groups = text.split(|letter: char| !letter.is_ascii_digit());
         let groups: Vec<&str> = groups.filter(|group| !group.is_empty()).collect();
         Some(match (mark, groups.as_slice()) {
-            (Some(mark), _) if has_fraction => Self::Requires(mark),
-            (_, [_, _, _, _, ..]) => Self::Groups(mark),
-            (Some(mark), [first, _, _]) if first.len() == 3 => Self::Triple(mark),
-            (Some(mark), _) => Self::Requires(mark),
+            (Some(mark), _) if has_fraction => Self::RequiresMark(mark),
+            (_, [_, _, _, _, ..]) => Self::ManyGroups(mark),
+            (Some(mark), [first, _, _]) if first.len() == 3 => Self::ThreeGroups(mark),
+            (Some(mark), _) => Self::RequiresMark(mark),
             (None, _) => Self::Integer,
         })
     }
@@ -78,10 +80,10 @@ impl NumberShape {
     /// Returns true if the number can be read with this decimal separator.
     pub(super) fn allows(self, mark: DecimalMark) -> bool {
         match self {
-            Self::Integer | Self::Ambiguous(_) | Self::Groups(None) => true,
-            Self::Requires(needed) | Self::Triple(needed) | Self::Groups(Some(needed)) => {
-                needed == mark
-            }
+            Self::Integer | Self::Ambiguous(_) | Self::ManyGroups(None) => true,
+            Self::RequiresMark(required_mark)
+            | Self::ThreeGroups(required_mark)
+            | Self::ManyGroups(Some(required_mark)) => required_mark == mark,
         }
     }
 }
@@ -90,19 +92,19 @@ impl NumberShape {
 fn split_simple(text: &str) -> Option<(&str, Option<DecimalMark>, &str)> {
     let unsigned = text.strip_prefix('-').unwrap_or(text);
     let digits = unsigned.bytes().take_while(u8::is_ascii_digit).count();
-    let (whole, rest) = unsigned.split_at(digits);
+    let (integer_part, rest) = unsigned.split_at(digits);
     // More digits may be out of range.
     if !(1..300).contains(&digits) {
         return None;
     }
     let mark = match rest.bytes().next() {
-        None => return Some((whole, None, "")),
+        None => return Some((integer_part, None, "")),
         Some(b'.') => DecimalMark::Point,
         Some(b',') => DecimalMark::Comma,
         Some(_) => return None,
     };
     let fraction = &rest[1..];
-    is_digits(fraction).then_some((whole, Some(mark), fraction))
+    is_digits(fraction).then_some((integer_part, Some(mark), fraction))
 }
 
 pub(super) fn is_digits(text: &str) -> bool {
@@ -123,8 +125,8 @@ pub(super) fn parse_float(text: &str, mark: DecimalMark) -> Option<f64> {
 /// Parses a whole number, which may have a fraction of zeros.
 pub(super) fn parse_integer(text: &str, mark: DecimalMark) -> Option<i128> {
     let text = normalize(text, mark)?;
-    let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
-    whole
+    let (integer_part, fraction) = text.split_once('.').unwrap_or((&text, ""));
+    integer_part
         .parse()
         .ok()
         .filter(|_| fraction.bytes().all(|digit| digit == b'0'))
@@ -146,7 +148,7 @@ fn normalize(text: &str, mark: DecimalMark) -> Option<Cow<'_, str>> {
     let end = digits
         .find(['e', 'E', mark.symbol()])
         .unwrap_or(digits.len());
-    let (whole, rest) = digits.split_at(end);
+    let (integer_part, rest) = digits.split_at(end);
     let separators = [
         mark.opposite().symbol(),
         ' ',
@@ -155,25 +157,28 @@ fn normalize(text: &str, mark: DecimalMark) -> Option<Cow<'_, str>> {
         '\u{202f}',
         '\u{2019}',
     ];
-    let mut groups = whole.split(separators);
+    let mut groups = integer_part.split(separators);
     let first = groups.next()?;
-    let mut plain = String::with_capacity(text.len());
-    plain.extend([sign, first]);
+    let mut normalized = String::with_capacity(text.len());
+    normalized.extend([sign, first]);
     for group in groups {
         if !is_first_group(first) || group.len() != 3 {
             return None;
         }
-        plain.push_str(group);
+        normalized.push_str(group);
     }
     match rest.strip_prefix(mark.symbol()) {
-        Some(fraction) => plain.extend([".", fraction]),
-        None => plain.push_str(rest),
+        Some(fraction) => normalized.extend([".", fraction]),
+        None => normalized.push_str(rest),
     }
-    plain.bytes().all(is_plain).then_some(plain.into())
+    normalized
+        .bytes()
+        .all(is_plain)
+        .then_some(normalized.into())
 }
 
 /// Rewrites `(3.5)` and `3.5-` as `-3.5`; `None` for any other form.
-pub(super) fn from_accounting(text: &str) -> Option<String> {
+pub(super) fn normalize_accounting(text: &str) -> Option<String> {
     let enclosed = || text.strip_prefix('(')?.strip_suffix(')');
     let digits = text.strip_suffix('-').or_else(enclosed)?.trim();
     let negative = format!("-{digits}");
@@ -215,23 +220,23 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn shape_shows_which_decimal_separator_a_number_needs() {
-        use NumberShape::{Ambiguous, Groups, Integer, Requires, Triple};
+    fn number_shape_detects_required_separator() {
+        use NumberShape::{Ambiguous, Integer, ManyGroups, RequiresMark, ThreeGroups};
         for (text, expected) in [
             ("1", Some(Integer)),
             ("-12e3", Some(Integer)),
             ("1 234", Some(Integer)),
-            ("21.5", Some(Requires(Point))),
-            ("21,5", Some(Requires(Comma))),
-            ("0.123", Some(Requires(Point))),
-            ("1234.567", Some(Requires(Point))),
+            ("21.5", Some(RequiresMark(Point))),
+            ("21,5", Some(RequiresMark(Comma))),
+            ("0.123", Some(RequiresMark(Point))),
+            ("1234.567", Some(RequiresMark(Point))),
             ("1.234", Some(Ambiguous(Point))),
             ("+1,234", Some(Ambiguous(Comma))),
-            ("1.234.567", Some(Requires(Comma))),
-            ("1,234.5", Some(Requires(Point))),
-            ("1.234,5", Some(Requires(Comma))),
-            ("118,118,118", Some(Triple(Point))),
-            ("192.168.100.200", Some(Groups(Some(Comma)))),
+            ("1.234.567", Some(RequiresMark(Comma))),
+            ("1,234.5", Some(RequiresMark(Point))),
+            ("1.234,5", Some(RequiresMark(Comma))),
+            ("118,118,118", Some(ThreeGroups(Point))),
+            ("192.168.100.200", Some(ManyGroups(Some(Comma)))),
             ("10.0.0.1", None),
             ("1.2.3", None),
             ("12%", None),
@@ -245,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn thousands_separators_must_stand_between_groups_of_three() {
+    fn thousands_separators_require_groups_of_three() {
         for (text, mark, expected) in [
             ("1.234,5", Comma, Some(1234.5)),
             ("1.234", Comma, Some(1234.0)),
@@ -265,7 +270,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn shape_agrees_with_the_parser(text in "[-+0-9.,eE ']{0,12}|[0-9]{1,4}([., ][0-9]{3}){0,4}") {
+        fn number_shape_agrees_with_parser(text in "[-+0-9.,eE ']{0,12}|[0-9]{1,4}([., ][0-9]{3}){0,4}") {
             for mark in [Point, Comma] {
                 let is_allowed = NumberShape::detect(&text).is_some_and(|shape| shape.allows(mark));
                 prop_assert_eq!(is_allowed, parse_float(&text, mark).is_some());

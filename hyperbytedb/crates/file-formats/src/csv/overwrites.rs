@@ -13,12 +13,12 @@ use foldhash::fast::RandomState;
 use points::line_protocol::FieldValue;
 
 use super::CsvError;
-use super::external_sort::{Entry, ExternalSorter};
+use super::external_sort::{ExternalSorter, SortEntry};
 use super::series::hash;
-use super::time::{Instant, Zone};
+use super::time::{ParsedTime, TimeZoneSpec};
 
 /// Limits the memory for time ranges. All rows of further series are suspects.
-const SERIES_MAX: usize = 1 << 17;
+const MAX_TRACKED_SERIES: usize = 1 << 17;
 const FILTER_WORDS: usize = 1 << 18;
 const SORT_ENTRIES: usize = 1 << 17;
 
@@ -46,24 +46,24 @@ pub struct Conflicts {
 /// The likely reason for conflicts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ConflictCause {
-    ForgottenTags,
+    MissingTags,
     NoTimeOfDay,
     ClockChange,
 }
 
 impl fmt::Display for Conflicts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (line, earlier) = self.lines;
+        let (line, earlier_line) = self.lines;
         match self.rows {
             1 => write!(f, "1 row has")?,
             rows => write!(f, "{rows} rows have")?,
         }
         write!(
             f,
-            " the time and tags of an earlier row but different values: line {line} replaces line {earlier}. "
+            " the time and tags of an earlier row but different values: line {line} replaces line {earlier_line}. "
         )?;
         f.write_str(match self.cause {
-            ConflictCause::ForgottenTags => "If a column distinguishes these rows, name it with --tags",
+            ConflictCause::MissingTags => "If a column distinguishes these rows, name it with --tags",
             ConflictCause::NoTimeOfDay => {
                 "All times are at midnight: if another column has the time of day, add it to --time, and if one identifies the series, add it to --tags"
             }
@@ -76,18 +76,18 @@ impl fmt::Display for Conflicts {
 
 /// The points that more than one row may belong to. There are false positives, but no false negatives.
 #[derive(Default)]
-pub(super) struct Suspects {
+pub(super) struct DuplicateFilter {
     ranges: HashMap<u64, RangeInclusive<i64>, RandomState>,
     /// Empty while there is no suspect.
     filter: Vec<u64>,
 }
 
-impl Suspects {
-    pub(super) fn observe(&mut self, series: u64, instant: Instant) {
+impl DuplicateFilter {
+    pub(super) fn observe(&mut self, series: u64, instant: ParsedTime) {
         match instant {
-            Instant::Exact(time) => self.observe_time(series, time),
+            ParsedTime::Exact(time) => self.observe_time(series, time),
             // Which one is meant is only known after the survey.
-            Instant::Repeated { earlier, later, .. } => {
+            ParsedTime::Repeated { earlier, later, .. } => {
                 self.insert(series, earlier);
                 self.insert(series, later);
             }
@@ -95,12 +95,12 @@ impl Suspects {
     }
 
     fn observe_time(&mut self, series: u64, time: i64) {
-        let has_room = self.ranges.len() < SERIES_MAX;
+        let has_capacity = self.ranges.len() < MAX_TRACKED_SERIES;
         match self.ranges.get_mut(&series) {
             Some(range) if !range.contains(&time) => {
                 *range = time.min(*range.start())..=time.max(*range.end())
             }
-            None if has_room => drop(self.ranges.insert(series, time..=time)),
+            None if has_capacity => drop(self.ranges.insert(series, time..=time)),
             _ => self.insert(series, time),
         }
     }
@@ -156,15 +156,19 @@ impl OverwriteCounter {
     }
 
     /// Compares the rows. `has_time_of_day` is false if all times of the file are at midnight.
-    pub(super) fn finish(self, zone: Zone, has_time_of_day: bool) -> Result<Overwrites, CsvError> {
-        let mut comparison = Comparison::default();
+    pub(super) fn finish(
+        self,
+        zone: TimeZoneSpec,
+        has_time_of_day: bool,
+    ) -> Result<Overwrites, CsvError> {
+        let mut comparison = RowComparison::default();
         self.0
             .finish(|entry| comparison.add(entry, zone))
             .map_err(CsvError::TemporaryFile)?;
         let cause = if !has_time_of_day {
             ConflictCause::NoTimeOfDay
-        } else if comparison.has_ordinary_conflict || matches!(zone, Zone::Named(_)) {
-            ConflictCause::ForgottenTags
+        } else if comparison.has_ordinary_conflict || matches!(zone, TimeZoneSpec::Named(_)) {
+            ConflictCause::MissingTags
         } else {
             ConflictCause::ClockChange
         };
@@ -180,7 +184,7 @@ impl OverwriteCounter {
 
 /// Compares values that arrive sorted by series, time and line.
 #[derive(Default)]
-struct Comparison {
+struct RowComparison {
     counts: Overwrites,
     conflicting_rows: u64,
     first_conflict: Option<(u64, u64)>,
@@ -194,8 +198,8 @@ struct Comparison {
     last_conflicting_line: u64,
 }
 
-impl Comparison {
-    fn add(&mut self, [series, time, line, field, value]: Entry, zone: Zone) {
+impl RowComparison {
+    fn add(&mut self, [series, time, line, field, value]: SortEntry, zone: TimeZoneSpec) {
         if self.point.replace((series, time)) != Some((series, time)) {
             self.fields.clear();
             // Clearing takes time for the whole capacity, which one very wide point would leave behind.

@@ -2,53 +2,53 @@
 
 use std::io::{self, BufReader, Cursor, Read};
 
-use super::header::Layout;
+use super::header::FileLayout;
 use super::overwrites::ConflictCause;
-use super::points::Points;
-use super::rows::RowReader;
-use super::survey::Survey;
-use super::time::Zone;
-use super::value::Notation;
-use super::{CsvError, CsvOptions, DecimalMark, Dialect, Source};
+use super::points::PointReader;
+use super::row_reader::RowReader;
+use super::survey::FileSurvey;
+use super::time::TimeZoneSpec;
+use super::value::NumberNotation;
+use super::{CsvError, CsvOptions, CsvSource, DecimalMark, Dialect};
 
 /// The header must start within this many bytes.
 const HEAD_BYTES: u64 = 256 << 10;
 
 /// Describes how to read a file.
-pub struct Plan {
+pub struct CsvPlan {
     pub(super) options: CsvOptions,
-    layout: Layout,
-    zone_option: Option<Zone>,
-    pub(super) survey: Survey,
-    pub(super) notation: Notation,
+    layout: FileLayout,
+    explicit_zone: Option<TimeZoneSpec>,
+    pub(super) survey: FileSurvey,
+    pub(super) notation: NumberNotation,
 }
 
-impl Plan {
+impl CsvPlan {
     /// Examines a UTF-8 text. `open` returns it from its start, and is called once or twice.
     ///
     /// # Errors
     /// When the text cannot be read or is ambiguous, or an option does not fit it.
     pub fn new<'a>(
-        open: &dyn Fn() -> io::Result<Source<'a>>,
+        open: &dyn Fn() -> io::Result<CsvSource<'a>>,
         options: &CsvOptions,
     ) -> Result<Self, CsvError> {
         let find_zone = |name: &str| {
-            Zone::from_name(name).ok_or_else(|| {
-                CsvError::option(
+            TimeZoneSpec::from_name(name).ok_or_else(|| {
+                CsvError::invalid_option(
                     "timezone",
                     name,
                     "use a name such as Europe/Berlin or UTC, or an offset such as -05:00",
                 )
             })
         };
-        let zone_option = options.zone.as_deref().map(find_zone).transpose()?;
+        let explicit_zone = options.zone.as_deref().map(find_zone).transpose()?;
         let mut source = open()?;
         let mut head = Vec::new();
         source.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
-        let layout = Layout::detect(&head, options)?;
+        let layout = FileLayout::detect(&head, options)?;
         let source = BufReader::with_capacity(64 << 10, Cursor::new(head).chain(source));
-        let survey = Survey::run(
-            RowReader::new(Box::new(source), layout, options, zone_option)?,
+        let survey = FileSurvey::run(
+            RowReader::new(Box::new(source), layout, options, explicit_zone)?,
             options,
         )?;
         // Programs write a decimal point whatever the language of their user.
@@ -59,25 +59,28 @@ impl Plan {
         let plan = Self {
             options: options.clone(),
             layout,
-            zone_option,
+            explicit_zone,
             survey,
-            notation: Notation {
+            notation: NumberNotation {
                 mark,
                 accounting: options.accounting,
             },
         };
-        plan.check_forgotten_tags(open)?;
+        plan.check_missing_tags(open)?;
         Ok(plan)
     }
 
     /// Fails if nobody has named the tags and many rows conflict. One of the fields is then most likely a tag, such as
     /// the number of a sensor, or a part of the time, and storing it as a field would have to be undone.
-    fn check_forgotten_tags<'a>(
+    fn check_missing_tags<'a>(
         &self,
-        open: &dyn Fn() -> io::Result<Source<'a>>,
+        open: &dyn Fn() -> io::Result<CsvSource<'a>>,
     ) -> Result<(), CsvError> {
         let survey = &self.survey;
-        if survey.knows_tags || survey.fields.all.len() < 2 || survey.timeline.suspects.is_empty() {
+        if survey.has_declared_tags
+            || survey.fields.profiles.len() < 2
+            || survey.timeline.duplicate_filter.is_empty()
+        {
             return Ok(());
         }
         match self.points(open()?)?.finish()?.overwrites.conflicts {
@@ -91,8 +94,8 @@ impl Plan {
         }
     }
 
-    pub(super) fn reader<'a>(&'a self, source: Source<'a>) -> Result<RowReader<'a>, CsvError> {
-        RowReader::new(source, self.layout, &self.options, self.zone_option)
+    pub(super) fn reader<'a>(&'a self, source: CsvSource<'a>) -> Result<RowReader<'a>, CsvError> {
+        RowReader::new(source, self.layout, &self.options, self.explicit_zone)
     }
 
     /// What the user should know about how the file is read: lines and columns that are skipped or renamed.
@@ -127,7 +130,7 @@ impl Plan {
     ///
     /// # Errors
     /// When the text cannot be read.
-    pub fn points<'a>(&'a self, source: Source<'a>) -> Result<Points<'a>, CsvError> {
-        Points::new(self, source)
+    pub fn points<'a>(&'a self, source: CsvSource<'a>) -> Result<PointReader<'a>, CsvError> {
+        PointReader::new(self, source)
     }
 }

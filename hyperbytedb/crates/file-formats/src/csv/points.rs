@@ -5,11 +5,11 @@ use points::line_protocol::{FieldValue, write_line};
 use super::error::excerpt;
 use super::fields::FieldCache;
 use super::overwrites::OverwriteCounter;
-use super::row::RowBuffer;
-use super::rows::{RowKind, RowReader};
-use super::time::{Instant, Occurrence, TimeError};
-use super::value::Syntax;
-use super::{CsvError, Overwrites, Plan, RowError, Source};
+use super::row_buffer::RowBuffer;
+use super::row_reader::{RowKind, RowReader};
+use super::time::{Occurrence, ParsedTime, TimeError};
+use super::value::CellSyntax;
+use super::{CsvError, CsvPlan, CsvSource, Overwrites, RowError};
 
 /// The line number of a row, and the error if the row is not a point.
 pub type ConvertedRow = (u64, Result<(), RowError>);
@@ -38,21 +38,21 @@ pub struct CsvCounts {
 }
 
 /// The points of a file.
-pub struct Points<'a> {
+pub struct PointReader<'a> {
     reader: RowReader<'a>,
     overwrites: OverwriteCounter,
-    converter: Converter<'a>,
+    converter: RowConverter<'a>,
     /// The number of rows that the survey has seen and this pass has not.
     remaining_rows: u64,
     counts: RowCounts,
 }
 
-impl<'a> Points<'a> {
-    pub(super) fn new(plan: &'a Plan, source: Source<'a>) -> Result<Self, CsvError> {
+impl<'a> PointReader<'a> {
+    pub(super) fn new(plan: &'a CsvPlan, source: CsvSource<'a>) -> Result<Self, CsvError> {
         Ok(Self {
             reader: plan.reader(source)?,
             overwrites: OverwriteCounter::new(),
-            converter: Converter {
+            converter: RowConverter {
                 plan,
                 cache: FieldCache::default(),
             },
@@ -84,7 +84,7 @@ impl<'a> Points<'a> {
                     Ok(converted) => converted,
                     Err(error) => return Ok(Some((row.record.line, Err(error)))),
                 };
-            self.counts.missing_values += values.missing;
+            self.counts.missing_values += values.missing_count;
             if values.stored.is_empty() {
                 self.counts.empty_rows += 1;
                 continue;
@@ -94,7 +94,7 @@ impl<'a> Points<'a> {
                 .plan
                 .survey
                 .timeline
-                .suspects
+                .duplicate_filter
                 .contains(row.series.hash, time)
             {
                 self.overwrites
@@ -118,7 +118,7 @@ impl<'a> Points<'a> {
     /// Reads the remaining rows without returning them, and accounts for the whole file. Call it once.
     ///
     /// # Errors
-    /// Like [`Points::next`].
+    /// Like [`PointReader::next`].
     pub fn finish(&mut self) -> Result<CsvCounts, CsvError> {
         let mut line = Vec::new();
         while self.next(&mut line)?.is_some() {
@@ -136,28 +136,28 @@ impl<'a> Points<'a> {
 /// The values of a row.
 struct RowValues<'a> {
     stored: Vec<(&'a str, FieldValue<'a>)>,
-    missing: u64,
+    missing_count: u64,
 }
 
 /// Converts rows as a plan says.
-struct Converter<'a> {
-    plan: &'a Plan,
+struct RowConverter<'a> {
+    plan: &'a CsvPlan,
     cache: FieldCache,
 }
 
-impl Converter<'_> {
+impl RowConverter<'_> {
     /// The time of a row in nanoseconds since 1970.
     fn time(&self, row: &RowBuffer<'_>) -> Result<i64, RowError> {
         let survey = &self.plan.survey;
-        let unreadable = || RowError::Time(excerpt(row.time()));
-        match survey.times.parse(row) {
-            Ok(Instant::Exact(time)) => Ok(time),
-            Ok(Instant::Repeated { earlier, later, .. }) => {
-                let by_order = survey
+        let unreadable = || RowError::InvalidTime(excerpt(row.time()));
+        match survey.time_parser.parse(row) {
+            Ok(ParsedTime::Exact(time)) => Ok(time),
+            Ok(ParsedTime::Repeated { earlier, later, .. }) => {
+                let occurrence_by_order = survey
                     .timeline
                     .repeated_hours
-                    .occurrence(row.sequence(), row.record.line);
-                match by_order
+                    .occurrence(row.sequence_id(), row.record.line);
+                match occurrence_by_order
                     .or(self.plan.options.ambiguous_time)
                     .ok_or_else(unreadable)?
                 {
@@ -180,11 +180,11 @@ impl Converter<'_> {
         let (fields, series) = (&self.plan.survey.fields, &row.series);
         let mut values = RowValues {
             stored: Vec::with_capacity(row.table.fields.len()),
-            missing: row.missing_tags,
+            missing_count: row.missing_tags,
         };
         for cell in row.field_cells() {
             if row.is_missing(cell.text) {
-                values.missing += 1;
+                values.missing_count += 1;
                 continue;
             }
             if cell.name.is_empty() {
@@ -192,22 +192,22 @@ impl Converter<'_> {
             }
             let field = fields
                 .find(&mut self.cache, cell.index, &series.measurement, cell.name)
-                .map(|index| &fields.all[index]);
-            let is_given = field.is_some_and(|field| field.is_type_given);
+                .map(|index| &fields.profiles[index]);
+            let has_explicit_type = field.is_some_and(|field| field.has_explicit_type);
             let syntax = match &cell.column.syntax {
-                Syntax::LineProtocol if is_given => &Syntax::Inferred,
+                CellSyntax::LineProtocol if has_explicit_type => &CellSyntax::Inferred,
                 syntax => syntax,
             };
             // The type inferred in one table does not override the annotation of another.
             let field_type = field
                 .and_then(|field| field.field_type)
-                .filter(|_| is_given || syntax.is_inferred(cell.text));
+                .filter(|_| has_explicit_type || syntax.is_inferred(cell.text));
             match syntax.parse(cell.text, field_type, self.plan.notation) {
                 Ok(Some(value)) => values.stored.push((cell.name, value)),
-                Ok(None) => values.missing += 1,
+                Ok(None) => values.missing_count += 1,
                 Err(expected) => {
                     let (column, value) = (cell.name.to_string(), excerpt(cell.text));
-                    return Err(RowError::Value {
+                    return Err(RowError::InvalidValue {
                         column,
                         value,
                         expected,

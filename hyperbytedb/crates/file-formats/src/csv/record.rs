@@ -8,15 +8,15 @@ use std::ops::Range;
 
 use encoding_rs::WINDOWS_1252;
 
-use super::{CsvError, Dialect, Source};
+use super::{CsvError, CsvSource, Dialect};
 
 /// The maximum size of a record. Without a limit, an unclosed quotation mark would load the rest of the file.
-pub(super) const RECORD_BYTES_MAX: usize = 16 << 20;
+pub(super) const MAX_RECORD_BYTES: usize = 16 << 20;
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// The position of a cell in the text of its record.
 #[derive(Debug, Clone, Default)]
-struct Span {
+struct CellSpan {
     range: Range<usize>,
     is_quoted: bool,
 }
@@ -25,7 +25,7 @@ struct Span {
 #[derive(Debug, Default)]
 pub(super) struct Record {
     text: String,
-    spans: Vec<Span>,
+    spans: Vec<CellSpan>,
     /// The number of its first line.
     pub(super) line: u64,
     /// False if the file ends in the record without a line break.
@@ -62,7 +62,7 @@ impl Record {
     /// Replaces a cell, and adds empty ones before it if the record is shorter.
     pub(super) fn set(&mut self, index: usize, value: &str) {
         if index >= self.spans.len() {
-            self.spans.resize(index + 1, Span::default());
+            self.spans.resize(index + 1, CellSpan::default());
         }
         let start = self.text.len();
         self.text.push_str(value);
@@ -77,7 +77,7 @@ impl Record {
 
 /// Reads the records of a UTF-8 text.
 pub(super) struct RecordReader<'a> {
-    source: Source<'a>,
+    source: CsvSource<'a>,
     delimiter: u8,
     dialect: Dialect,
     /// The number of lines read.
@@ -86,7 +86,7 @@ pub(super) struct RecordReader<'a> {
 }
 
 impl<'a> RecordReader<'a> {
-    pub(super) fn new(source: Source<'a>, delimiter: u8, dialect: Dialect) -> Self {
+    pub(super) fn new(source: CsvSource<'a>, delimiter: u8, dialect: Dialect) -> Self {
         Self {
             source,
             delimiter,
@@ -119,7 +119,7 @@ impl<'a> RecordReader<'a> {
         }
         let has_comments = matches!(self.dialect, Dialect::Annotated | Dialect::Query);
         if has_comments && record.text.starts_with("# ") {
-            record.spans.push(Span {
+            record.spans.push(CellSpan {
                 range: 0..record.content_end(),
                 is_quoted: false,
             });
@@ -135,19 +135,19 @@ impl<'a> RecordReader<'a> {
         while start <= end {
             let first = self.skip_spaces(record, start);
             if record.text.as_bytes().get(first) == Some(&b'"')
-                && let Some(stop) = self.read_quoted(record, first + 1)?
+                && let Some(cell_end) = self.read_quoted(record, first + 1)?
             {
-                (start, end, has_quotes) = (stop + 1, record.content_end(), true);
+                (start, end, has_quotes) = (cell_end + 1, record.content_end(), true);
                 continue;
             }
             let rest = &record.text.as_bytes()[start..end];
             let length = rest.iter().position(|byte| *byte == self.delimiter);
-            let stop = length.map_or(end, |length| start + length);
-            record.spans.push(Span {
-                range: self.trim(&record.text, start..stop),
+            let cell_end = length.map_or(end, |length| start + length);
+            record.spans.push(CellSpan {
+                range: self.trim(&record.text, start..cell_end),
                 is_quoted: false,
             });
-            start = stop + 1;
+            start = cell_end + 1;
         }
         for index in (0..record.len()).filter(|_| has_quotes) {
             if record.is_quoted(index) && record.cell(index).contains('"') {
@@ -180,15 +180,15 @@ impl<'a> RecordReader<'a> {
                 position = quote + 2;
                 continue;
             }
-            let stop = self.skip_spaces(record, quote + 1);
-            if record.text.as_bytes().get(stop) == Some(&self.delimiter)
-                || stop >= record.content_end()
+            let cell_end = self.skip_spaces(record, quote + 1);
+            if record.text.as_bytes().get(cell_end) == Some(&self.delimiter)
+                || cell_end >= record.content_end()
             {
-                record.spans.push(Span {
+                record.spans.push(CellSpan {
                     range: start..quote,
                     is_quoted: true,
                 });
-                return Ok(Some(stop));
+                return Ok(Some(cell_end));
             }
             if self.line > line {
                 return Err(CsvError::UnclosedQuote { line });
@@ -224,9 +224,9 @@ impl<'a> RecordReader<'a> {
 
     fn append_line(&mut self, record: &mut Record) -> Result<bool, CsvError> {
         self.buffer.clear();
-        let room = RECORD_BYTES_MAX.saturating_sub(record.text.len());
-        let mut source = self.source.by_ref().take(room as u64 + 1);
-        if source.read_until(b'\n', &mut self.buffer)? > room {
+        let remaining_bytes = MAX_RECORD_BYTES.saturating_sub(record.text.len());
+        let mut source = self.source.by_ref().take(remaining_bytes as u64 + 1);
+        if source.read_until(b'\n', &mut self.buffer)? > remaining_bytes {
             return Err(CsvError::RowTooLong { line: record.line });
         }
         if self.buffer.is_empty() {

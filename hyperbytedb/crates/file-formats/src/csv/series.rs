@@ -7,7 +7,7 @@ use points::TagSet;
 
 /// The series of a row. Its strings are reused from row to row.
 #[derive(Debug, Default)]
-pub(super) struct Series {
+pub(super) struct RowSeries {
     pub(super) measurement: String,
     pub(super) tags: TagSet,
     /// Identifies the series in all passes over a file.
@@ -15,7 +15,7 @@ pub(super) struct Series {
     tag_count: usize,
 }
 
-impl Series {
+impl RowSeries {
     pub(super) fn begin(&mut self, measurement: &str) {
         measurement.clone_into(&mut self.measurement);
         self.tag_count = 0;
@@ -71,15 +71,15 @@ fn parse_escaped_tags(mut text: &str) -> Option<Vec<(String, String)>> {
 
 /// Unescapes a text up to the first special character that is not escaped, and returns the rest from there.
 fn take_escaped<'a>(mut text: &'a str, special: &[char]) -> (String, &'a str) {
-    let mut taken = String::new();
+    let mut unescaped = String::new();
     while let Some(position) = text.find(special) {
         let Some(before) = text[..position].strip_suffix('\\') else {
-            return (taken + &text[..position], &text[position..]);
+            return (unescaped + &text[..position], &text[position..]);
         };
-        taken.extend([before, &text[position..=position]]);
+        unescaped.extend([before, &text[position..=position]]);
         text = &text[position + 1..];
     }
-    (taken + text, "")
+    (unescaped + text, "")
 }
 
 fn parse_raw_tags(text: &str) -> Vec<(String, String)> {
@@ -138,7 +138,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn formatted_series_parses_back(measurement in NAME, tags in prop::collection::vec((NAME, NAME), 0..3)) {
+        fn formatted_series_round_trips(measurement in NAME, tags in prop::collection::vec((NAME, NAME), 0..3)) {
             prop_assert_eq!(parse_series(&format_series(&measurement, &tags)), (measurement, tags));
         }
     }

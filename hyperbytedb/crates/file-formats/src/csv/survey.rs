@@ -1,44 +1,44 @@
 //! The first pass over a file: examines every row to determine how times, numbers and fields are written.
 
 use super::error::excerpt;
-use super::fields::{Field, FieldCache, Fields};
-use super::row::RowBuffer;
-use super::rows::{Notes, RowKind, RowReader};
-use super::table::Role;
-use super::time::{TimeDetector, TimeParser, Timeline, Zone};
+use super::fields::{FieldCache, FieldProfile, FieldProfiles};
+use super::row_buffer::RowBuffer;
+use super::row_reader::{ImportNotes, RowKind, RowReader};
+use super::table::ColumnRole;
+use super::time::{TimeDetector, TimeParser, TimeZoneSpec, Timeline};
 use super::{CsvError, CsvOptions, RowError};
 
 /// The result of the first pass.
-pub(super) struct Survey {
+pub(super) struct FileSurvey {
     /// The number of rows, including invalid ones and rows of units.
     pub(super) rows: u64,
-    pub(super) times: TimeParser,
+    pub(super) time_parser: TimeParser,
     pub(super) timeline: Timeline,
     /// The zone of the last table.
-    pub(super) zone: Zone,
-    pub(super) fields: Fields,
-    pub(super) knows_tags: bool,
+    pub(super) zone: TimeZoneSpec,
+    pub(super) fields: FieldProfiles,
+    pub(super) has_declared_tags: bool,
     /// True if rows of units are skipped. In a file without numbers they look like rows that lack a time.
     pub(super) skips_units: bool,
-    pub(super) notes: Notes,
+    pub(super) notes: ImportNotes,
 }
 
 /// Collects the values of fields.
 struct FieldSurvey<'a> {
     options: &'a CsvOptions,
-    fields: Fields,
+    fields: FieldProfiles,
     cache: FieldCache,
     /// Pairs of missing-value markers that may be one number with a decimal comma, such as `-999,9`.
     split_markers: Vec<String>,
 }
 
-impl Survey {
+impl FileSurvey {
     pub(super) fn run(mut reader: RowReader<'_>, options: &CsvOptions) -> Result<Self, CsvError> {
         let mut detector = TimeDetector::new(options)?;
-        let mut values = FieldSurvey::new(options);
+        let mut field_survey = FieldSurvey::new(options);
         let (mut rows, mut has_data) = (0, false);
         let mut first_invalid: Option<(u64, RowError)> = None;
-        let mut unit_notes = Notes::default();
+        let mut unit_notes = ImportNotes::default();
         while let Some(kind) = reader.next()? {
             let row = &reader.row;
             rows += 1;
@@ -47,7 +47,7 @@ impl Survey {
                     has_data = true;
                     // A row of totals must not decide the type of a field.
                     if detector.observe(row)? {
-                        values.observe(row)?;
+                        field_survey.observe(row)?;
                     }
                 }
                 RowKind::Units => unit_notes.add(units_note(row)),
@@ -56,16 +56,16 @@ impl Survey {
                 }
             }
         }
-        let mut fields = values.fields;
+        let mut fields = field_survey.fields;
         check_option_names(&reader, &fields)?;
         if let Some((line, error)) = first_invalid.filter(|_| !has_data) {
             return Err(CsvError::NoValidRow { line, error });
         }
-        let (times, timeline) = detector.finish(reader.row.table.time_name())?;
-        if fields.all.is_empty() {
+        let (time_parser, timeline) = detector.finish(reader.row.table.time_name())?;
+        if fields.profiles.is_empty() {
             return Err(CsvError::Empty);
         }
-        if !reader.knows_tags {
+        if !reader.has_declared_tags {
             check_untyped_text(&fields)?;
         }
         fields.infer_types()?;
@@ -85,11 +85,11 @@ impl Survey {
             .for_each(|note| notes.add(note));
         Ok(Self {
             rows,
-            times,
+            time_parser,
             timeline,
             zone: reader.row.zone,
             fields,
-            knows_tags: reader.knows_tags,
+            has_declared_tags: reader.has_declared_tags,
             skips_units,
             notes,
         })
@@ -105,7 +105,7 @@ impl<'a> FieldSurvey<'a> {
             .filter(|pair| pair[0].ends_with(is_digit) && pair[1].starts_with(is_digit));
         Self {
             options,
-            fields: Fields::default(),
+            fields: FieldProfiles::default(),
             cache: FieldCache::default(),
             split_markers: pairs.map(|pair| pair.join(",")).collect(),
         }
@@ -123,22 +123,26 @@ impl<'a> FieldSurvey<'a> {
                     "the comma splits this into two markers, but the file contains it as one number; write it as '{}'",
                     cell.text.trim().replace(',', "\\,")
                 );
-                return Err(CsvError::option("missing", cell.text.trim(), reason));
+                return Err(CsvError::invalid_option(
+                    "missing",
+                    cell.text.trim(),
+                    reason,
+                ));
             }
-            let known = self
-                .fields
-                .find(&mut self.cache, cell.index, measurement, cell.name);
-            let index = known.unwrap_or_else(|| {
-                let by_name = self.options.types.iter().find(|(name, _)| {
-                    cell.column.role == Role::FieldValue && name.trim() == cell.name
+            let existing_index =
+                self.fields
+                    .find(&mut self.cache, cell.index, measurement, cell.name);
+            let index = existing_index.unwrap_or_else(|| {
+                let type_option = self.options.types.iter().find(|(name, _)| {
+                    cell.column.role == ColumnRole::FieldValue && name.trim() == cell.name
                 });
-                let given = by_name
+                let explicit_type = type_option
                     .map(|(_, field_type)| *field_type)
                     .or(cell.column.field_type);
-                self.fields.insert(measurement, cell.name, given)
+                self.fields.insert(measurement, cell.name, explicit_type)
             });
             if cell.column.syntax.is_inferred(cell.text) {
-                self.fields.all[index].observe(row.record.line, cell.text, self.options);
+                self.fields.profiles[index].observe(row.record.line, cell.text, self.options);
             }
         }
         Ok(())
@@ -155,8 +159,13 @@ fn units_note(row: &RowBuffer<'_>) -> String {
 }
 
 /// Fails if an option names a column that no table has.
-fn check_option_names(reader: &RowReader<'_>, fields: &Fields) -> Result<(), CsvError> {
-    let is_field = |name: &str| fields.all.iter().any(|field| field.name == name.trim());
+fn check_option_names(reader: &RowReader<'_>, fields: &FieldProfiles) -> Result<(), CsvError> {
+    let is_field = |name: &str| {
+        fields
+            .profiles
+            .iter()
+            .any(|field| field.name == name.trim())
+    };
     match reader
         .unmatched_names
         .iter()
@@ -173,9 +182,9 @@ fn check_option_names(reader: &RowReader<'_>, fields: &Fields) -> Result<(), Csv
 
 /// Fails if a column of text may be a tag. Stored as a field, it would let the rows of different series replace each
 /// other.
-fn check_untyped_text(fields: &Fields) -> Result<(), CsvError> {
-    let text = |field: &Field| Some((field.name.clone(), field.untyped_text()?.clone()));
-    match fields.all.iter().find_map(text) {
+fn check_untyped_text(fields: &FieldProfiles) -> Result<(), CsvError> {
+    let text = |field: &FieldProfile| Some((field.name.clone(), field.untyped_text()?.clone()));
+    match fields.profiles.iter().find_map(text) {
         Some((column, cell)) => Err(CsvError::TagOrField { column, cell }),
         None => Ok(()),
     }

@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use points::FieldType;
 
 use super::time::TimeFormat;
-use super::value::Syntax;
+use super::value::CellSyntax;
 use super::{CsvError, CsvOptions, Dialect};
 
 const TIME_NAMES: [&str; 6] = [
@@ -17,12 +17,12 @@ const TIME_NAMES: [&str; 6] = [
     "_time",
 ];
 
-const NAMELESS_NOTE: &str = "a column without a name is stored under its position, such as column_1; use --columns to name or skip it";
-const REPEATED_NOTE: &str = "several columns have the same name; the later ones are stored with the suffixes _2, _3 and so on";
+const UNNAMED_COLUMN_NOTE: &str = "a column without a name is stored under its position, such as column_1; use --columns to name or skip it";
+const DUPLICATE_NAME_NOTE: &str = "several columns have the same name; the later ones are stored with the suffixes _2, _3 and so on";
 
 /// The part of a point that a column holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
+pub(super) enum ColumnRole {
     Skipped,
     Measurement,
     Tag,
@@ -37,10 +37,10 @@ pub(super) enum Role {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Column {
+pub(super) struct CsvColumn {
     pub(super) name: String,
-    pub(super) role: Role,
-    pub(super) syntax: Syntax,
+    pub(super) role: ColumnRole,
+    pub(super) syntax: CellSyntax,
     /// The type from the options.
     pub(super) field_type: Option<FieldType>,
     pub(super) time_format: Option<TimeFormat>,
@@ -52,12 +52,12 @@ pub(super) struct Column {
     pub(super) note: Option<String>,
 }
 
-impl Column {
-    pub(super) fn new(name: &str, role: Role) -> Self {
+impl CsvColumn {
+    pub(super) fn new(name: &str, role: ColumnRole) -> Self {
         Self {
             name: name.to_string(),
             role,
-            syntax: Syntax::Inferred,
+            syntax: CellSyntax::Inferred,
             field_type: None,
             time_format: None,
             default: String::new(),
@@ -76,13 +76,13 @@ pub(super) enum TemplatePart {
 
 /// The columns of the rows below one header.
 #[derive(Debug, Default)]
-pub(super) struct Table {
+pub(super) struct CsvTable {
     /// The columns of the file, followed by those that annotations add.
-    pub(super) columns: Vec<Column>,
+    pub(super) columns: Vec<CsvColumn>,
     /// The number of columns in the file.
     pub(super) width: usize,
     /// The parts of the time, in order.
-    pub(super) time: Vec<usize>,
+    pub(super) time_columns: Vec<usize>,
     pub(super) measurement: Option<usize>,
     pub(super) tags: Vec<usize>,
     pub(super) fields: Vec<usize>,
@@ -95,65 +95,65 @@ pub(super) fn plain_columns(
     header: &[String],
     dialect: Dialect,
     options: &CsvOptions,
-) -> Vec<Column> {
+) -> Vec<CsvColumn> {
     let column = |(index, name): (usize, &String)| {
         let role = match (dialect, index, name.as_str()) {
-            (Dialect::InfluxV1, 0, _) => Role::Measurement,
-            (Dialect::InfluxV1, 1, "tags") => Role::TagSet,
-            (.., "") if !options.columns.is_empty() => Role::Skipped,
-            _ => Role::Field,
+            (Dialect::InfluxV1, 0, _) => ColumnRole::Measurement,
+            (Dialect::InfluxV1, 1, "tags") => ColumnRole::TagSet,
+            (.., "") if !options.columns.is_empty() => ColumnRole::Skipped,
+            _ => ColumnRole::Field,
         };
-        Column::new(name, role)
+        CsvColumn::new(name, role)
     };
-    let mut columns: Vec<Column> = header.iter().enumerate().map(column).collect();
+    let mut columns: Vec<CsvColumn> = header.iter().enumerate().map(column).collect();
     if dialect != Dialect::Plain
         && let Some(time) = columns.iter_mut().find(|column| column.name == "time")
     {
-        time.role = Role::Time;
+        time.role = ColumnRole::Time;
     }
     columns
 }
 
-impl Table {
+impl CsvTable {
     /// Applies the options to the columns, of which the first `width` are in the file.
     pub(super) fn new(
-        mut columns: Vec<Column>,
+        mut columns: Vec<CsvColumn>,
         width: usize,
         options: &CsvOptions,
     ) -> Result<Self, CsvError> {
-        let original: Vec<String> = columns.iter().map(|column| column.name.clone()).collect();
-        let names = rename(&mut columns);
-        let time = time_columns(&columns, &names, options)?;
-        if let Some(index) = time.iter().find(|index| {
-            original
+        let original_names: Vec<String> =
+            columns.iter().map(|column| column.name.clone()).collect();
+        let names = assign_unique_names(&mut columns);
+        let time_indexes = time_columns(&columns, &names, options)?;
+        if let Some(index) = time_indexes.iter().find(|index| {
+            original_names
                 .iter()
-                .filter(|name| !name.is_empty() && **name == original[**index])
+                .filter(|name| !name.is_empty() && **name == original_names[**index])
                 .count()
                 > 1
         }) {
-            return Err(CsvError::RepeatedTimeColumn(original[*index].clone()));
+            return Err(CsvError::RepeatedTimeColumn(original_names[*index].clone()));
         }
         for (index, column) in columns.iter_mut().enumerate() {
-            if time.contains(&index) {
-                (column.role, column.note) = (Role::Time, None);
-            } else if column.role == Role::Time {
-                column.role = Role::Field;
+            if time_indexes.contains(&index) {
+                (column.role, column.note) = (ColumnRole::Time, None);
+            } else if column.role == ColumnRole::Time {
+                column.role = ColumnRole::Field;
             }
         }
         apply_tags_and_types(&mut columns, &names, options)?;
-        if columns
-            .iter()
-            .any(|column| column.name == "time" && matches!(column.role, Role::Tag | Role::Field))
-        {
+        if columns.iter().any(|column| {
+            column.name == "time" && matches!(column.role, ColumnRole::Tag | ColumnRole::Field)
+        }) {
             return Err(CsvError::ReservedName);
         }
-        let with_role = |roles: &[Role]| -> Vec<usize> {
+        let with_role = |roles: &[ColumnRole]| -> Vec<usize> {
             (0..columns.len())
                 .filter(|index| roles.contains(&columns[*index].role))
                 .collect()
         };
-        let has_value_column = !with_role(&[Role::FieldValue]).is_empty();
-        let field_name = with_role(&[Role::FieldName]).pop();
+        let has_value_column = !with_role(&[ColumnRole::FieldValue]).is_empty();
+        let field_name = with_role(&[ColumnRole::FieldName]).pop();
         if field_name.is_some() && !has_value_column {
             return Err(CsvError::NoValueColumn);
         }
@@ -162,10 +162,10 @@ impl Table {
         });
         Ok(Self {
             width,
-            time,
-            measurement: with_role(&[Role::Measurement]).pop(),
-            tags: with_role(&[Role::Tag, Role::TagSet]),
-            fields: with_role(&[Role::Field, Role::FieldValue]),
+            time_columns: time_indexes,
+            measurement: with_role(&[ColumnRole::Measurement]).pop(),
+            tags: with_role(&[ColumnRole::Tag, ColumnRole::TagSet]),
+            fields: with_role(&[ColumnRole::Field, ColumnRole::FieldValue]),
             field_name,
             templates: templates.collect::<Result<_, _>>()?,
             columns,
@@ -175,7 +175,7 @@ impl Table {
     /// The names of the time's columns.
     pub(super) fn time_name(&self) -> String {
         let names: Vec<&str> = self
-            .time
+            .time_columns
             .iter()
             .map(|index| self.columns[*index].name.as_str())
             .collect();
@@ -184,7 +184,7 @@ impl Table {
 
     /// The format that an annotation declares for the time.
     pub(super) fn time_format(&self) -> Option<&TimeFormat> {
-        match self.time.as_slice() {
+        match self.time_columns.as_slice() {
             [index] => self.columns[*index].time_format.as_ref(),
             _ => None,
         }
@@ -199,32 +199,32 @@ impl Table {
 }
 
 /// Gives each column a unique name, and returns the names. A stored column keeps its name before a skipped one does.
-fn rename(columns: &mut [Column]) -> Vec<String> {
+fn assign_unique_names(columns: &mut [CsvColumn]) -> Vec<String> {
     for (index, column) in columns.iter_mut().enumerate() {
-        if column.name.is_empty() && column.role == Role::Field {
-            column.name = nameless(index);
-            column.note = Some(NAMELESS_NOTE.to_string());
+        if column.name.is_empty() && column.role == ColumnRole::Field {
+            column.name = positional_name(index);
+            column.note = Some(UNNAMED_COLUMN_NOTE.to_string());
         }
     }
     let mut order: Vec<usize> = (0..columns.len()).collect();
-    order.sort_by_key(|index| columns[*index].role == Role::Skipped);
+    order.sort_by_key(|index| columns[*index].role == ColumnRole::Skipped);
     let names = unique_names(order.iter().map(|index| columns[*index].name.as_str()));
     for (index, name) in order.into_iter().zip(names) {
         let column = &mut columns[index];
         // A line break in a name needs no note.
-        if column.role != Role::Skipped
+        if column.role != ColumnRole::Skipped
             && !column.name.is_empty()
             && name != column.name
             && name.starts_with(&column.name)
         {
-            column.note = Some(REPEATED_NOTE.to_string());
+            column.note = Some(DUPLICATE_NAME_NOTE.to_string());
         }
         column.name = name;
     }
     columns.iter().map(|column| column.name.clone()).collect()
 }
 
-fn nameless(index: usize) -> String {
+fn positional_name(index: usize) -> String {
     format!("column_{}", index + 1)
 }
 
@@ -232,17 +232,17 @@ fn nameless(index: usize) -> String {
 /// breaks, which line protocol cannot express, become spaces.
 pub(super) fn unique_names<'a>(cells: impl Iterator<Item = &'a str>) -> Vec<String> {
     let name = |(index, cell): (usize, &str)| match cell.trim() {
-        "" => nameless(index),
+        "" => positional_name(index),
         name => name.lines().map(str::trim).collect::<Vec<&str>>().join(" "),
     };
     let mut names: Vec<String> = cells.enumerate().map(name).collect();
-    let mut taken: HashSet<String> = names.iter().cloned().collect();
+    let mut used_names: HashSet<String> = names.iter().cloned().collect();
     let mut counts: HashMap<String, u64> = HashMap::new();
     for name in &mut names {
         let count = counts.entry(name.clone()).or_default();
         *count += 1;
         if *count > 1 {
-            while !taken.insert(format!("{name}_{count}")) {
+            while !used_names.insert(format!("{name}_{count}")) {
                 *count += 1;
             }
             *name = format!("{name}_{count}");
@@ -258,21 +258,21 @@ pub(super) fn is_time_name(name: &str) -> bool {
 }
 
 /// Finds the column that an option names. Letter case only matters if several columns differ in nothing else.
-pub(super) fn find_column(names: &[String], wanted: &str) -> Option<usize> {
-    let wanted = wanted.trim();
-    let similar = || {
-        let wanted = wanted.to_lowercase();
-        let mut found = (0..names.len()).filter(|index| names[*index].to_lowercase() == wanted);
-        found.next().filter(|_| found.next().is_none())
+pub(super) fn find_column(names: &[String], target: &str) -> Option<usize> {
+    let target = target.trim();
+    let case_insensitive_match = || {
+        let target = target.to_lowercase();
+        let mut matches = (0..names.len()).filter(|index| names[*index].to_lowercase() == target);
+        matches.next().filter(|_| matches.next().is_none())
     };
     names
         .iter()
-        .position(|name| name == wanted)
-        .or_else(similar)
+        .position(|name| name == target)
+        .or_else(case_insensitive_match)
 }
 
 fn time_columns(
-    columns: &[Column],
+    columns: &[CsvColumn],
     names: &[String],
     options: &CsvOptions,
 ) -> Result<Vec<usize>, CsvError> {
@@ -286,17 +286,17 @@ fn time_columns(
         };
         return options.time.iter().map(find).collect();
     }
-    let matching = |matches: fn(&Column) -> bool| -> Vec<usize> {
+    let matching = |matches: fn(&CsvColumn) -> bool| -> Vec<usize> {
         (0..columns.len())
             .filter(|index| matches(&columns[*index]))
             .collect()
     };
-    let mut found = matching(|column| column.role == Role::Time);
-    if found.is_empty() {
-        found = matching(|column| column.role == Role::Field && is_time_name(&column.name));
+    let mut indexes = matching(|column| column.role == ColumnRole::Time);
+    if indexes.is_empty() {
+        indexes = matching(|column| column.role == ColumnRole::Field && is_time_name(&column.name));
     }
-    if found.len() == 1 {
-        Ok(found)
+    if indexes.len() == 1 {
+        Ok(indexes)
     } else {
         Err(CsvError::NoTimeColumn {
             columns: names.join(", "),
@@ -306,7 +306,7 @@ fn time_columns(
 
 /// Applies `tags` and `types`. A name that this table lacks may belong to another table, so the survey checks for those.
 fn apply_tags_and_types(
-    columns: &mut [Column],
+    columns: &mut [CsvColumn],
     names: &[String],
     options: &CsvOptions,
 ) -> Result<(), CsvError> {
@@ -314,21 +314,25 @@ fn apply_tags_and_types(
         let Some(column) = find_column(names, name).map(|index| &mut columns[index]) else {
             continue;
         };
-        if column.role == Role::Time {
-            return Err(CsvError::option("tags", name, "that column is the time"));
+        if column.role == ColumnRole::Time {
+            return Err(CsvError::invalid_option(
+                "tags",
+                name,
+                "that column is the time",
+            ));
         }
-        if column.role == Role::Skipped {
+        if column.role == ColumnRole::Skipped {
             column.note = None;
         }
         // Tags are spelled as in the option, so that they are the same in all files.
-        (column.name, column.role) = (name.trim().to_string(), Role::Tag);
+        (column.name, column.role) = (name.trim().to_string(), ColumnRole::Tag);
     }
     for (name, field_type) in &options.types {
         let Some(column) = find_column(names, name).map(|index| &mut columns[index]) else {
             continue;
         };
-        if !matches!(column.role, Role::Field | Role::FieldValue) {
-            return Err(CsvError::option(
+        if !matches!(column.role, ColumnRole::Field | ColumnRole::FieldValue) {
+            return Err(CsvError::invalid_option(
                 "types",
                 name,
                 "that column is not a field",
@@ -339,7 +343,7 @@ fn apply_tags_and_types(
             .replace(*field_type)
             .is_some_and(|other| other != *field_type)
         {
-            return Err(CsvError::option(
+            return Err(CsvError::invalid_option(
                 "types",
                 name,
                 "the column is given two types",

@@ -9,7 +9,7 @@ mod times;
 use std::io::BufReader;
 
 use super::*;
-use crate::Text;
+use crate::TextReader;
 
 /// 2026-01-31T12:00:00Z.
 const NOON: i64 = 1_769_860_800 * SECOND;
@@ -18,7 +18,7 @@ const HOUR: i64 = 3600 * SECOND;
 
 /// The outcome of a file that was not rejected.
 #[derive(Debug)]
-struct Import {
+struct ImportResult {
     lines: String,
     /// The rejected rows, as `line: reason`.
     rejected: Vec<String>,
@@ -31,9 +31,9 @@ fn import_bytes(
     file: &[u8],
     encoding: Option<&'static encoding_rs::Encoding>,
     options: &CsvOptions,
-) -> Result<Import, CsvError> {
-    let open = || Ok(Box::new(BufReader::new(Text::new(file, encoding)?)) as Source<'_>);
-    let plan = Plan::new(&open, options)?;
+) -> Result<ImportResult, CsvError> {
+    let open = || Ok(Box::new(BufReader::new(TextReader::new(file, encoding)?)) as CsvSource<'_>);
+    let plan = CsvPlan::new(&open, options)?;
     let mut points = plan.points(open()?)?;
     let (mut lines, mut rejected) = (Vec::new(), Vec::new());
     while let Some((line, result)) = points
@@ -43,7 +43,7 @@ fn import_bytes(
         rejected.extend(result.err().map(|reason| format!("{line}: {reason}")));
     }
     let CsvCounts { rows, overwrites } = points.finish()?;
-    Ok(Import {
+    Ok(ImportResult {
         lines: String::from_utf8(lines).unwrap(),
         rejected,
         notes: plan.notes(),
@@ -53,7 +53,7 @@ fn import_bytes(
 }
 
 #[track_caller]
-fn import(text: &str, options: &CsvOptions) -> Import {
+fn import(text: &str, options: &CsvOptions) -> ImportResult {
     match import_bytes(text.as_bytes(), None, options) {
         Ok(import) => import,
         Err(error) => panic!("{text}\n{error}"),
@@ -62,7 +62,7 @@ fn import(text: &str, options: &CsvOptions) -> Import {
 
 /// The lines of a file in which no row is rejected or replaced.
 #[track_caller]
-fn lines(text: &str, options: &CsvOptions) -> String {
+fn import_lines(text: &str, options: &CsvOptions) -> String {
     let import = import(text, options);
     assert!(
         import.rejected.is_empty() && import.overwrites.replacing_rows == 0,
@@ -73,7 +73,7 @@ fn lines(text: &str, options: &CsvOptions) -> String {
 
 /// Asserts that a file is rejected with a message that contains `advice`, and returns the message.
 #[track_caller]
-fn assert_refused(text: &str, options: &CsvOptions, advice: &str) -> String {
+fn assert_rejected(text: &str, options: &CsvOptions, advice: &str) -> String {
     let message = match import_bytes(text.as_bytes(), None, options) {
         Ok(import) => panic!("{text}\n{import:?}"),
         Err(error) => error.to_string(),
@@ -102,7 +102,7 @@ fn options(text: &str) -> CsvOptions {
         };
         let field_type = |item: &String| {
             item.split_once('=')
-                .map(|(name, kind)| (name.into(), FieldType::named(kind).unwrap()))
+                .map(|(name, kind)| (name.into(), FieldType::from_name(kind).unwrap()))
         };
         match name {
             "measurement" => options.measurement = Some(value.into()),

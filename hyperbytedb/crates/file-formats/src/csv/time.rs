@@ -15,11 +15,11 @@ use super::number::is_digits;
 pub(super) use date::DateOrder;
 use date::{parse_compact, parse_date_time};
 pub(super) use detection::{TimeDetector, TimeParser, Timeline};
-pub(super) use pattern::Pattern;
+pub(super) use pattern::TimePattern;
 pub(super) use period::period_start;
 pub use repeated_hours::Occurrence;
 pub(super) use repeated_hours::RepeatedHours;
-pub(super) use zone::{Instant, TimeError, Zone};
+pub(super) use zone::{ParsedTime, TimeError, TimeZoneSpec};
 
 pub(super) const SECOND: i64 = 1_000_000_000;
 /// The years 1990 to 2100. A number that is a time in this range in one unit is outside the range in every other.
@@ -53,7 +53,7 @@ pub(super) enum TimeFormat {
     CompactShortYear,
     /// The `dateTime` of annotated CSV: RFC 3339, or a number in this unit.
     DateOrUnix(i64),
-    Pattern(Pattern),
+    Pattern(TimePattern),
 }
 
 /// Parses the `precision` option and returns its unit in nanoseconds.
@@ -61,7 +61,7 @@ pub(super) fn parse_precision(name: &str) -> Result<i64, CsvError> {
     let unit = UNITS
         .iter()
         .find(|(unit, _)| unit.eq_ignore_ascii_case(name));
-    let unknown = || CsvError::option("precision", name, "use ns, u, ms, s, m or h");
+    let unknown = || CsvError::invalid_option("precision", name, "use ns, u, ms, s, m or h");
     unit.map(|(_, nanoseconds)| *nanoseconds)
         .ok_or_else(unknown)
 }
@@ -78,9 +78,10 @@ impl TimeFormat {
             "dmy" => Self::Date(DateOrder::Dmy),
             "mdy" => Self::Date(DateOrder::Mdy),
             _ => {
-                let pattern = Pattern::from_option(text);
+                let pattern = TimePattern::from_option(text);
                 Self::Pattern(
-                    pattern.map_err(|reason| CsvError::option("time-format", text, reason))?,
+                    pattern
+                        .map_err(|reason| CsvError::invalid_option("time-format", text, reason))?,
                 )
             }
         })
@@ -105,7 +106,7 @@ impl TimeFormat {
         match self {
             Self::Unix(unit) | Self::DateOrUnix(unit) => UNITS
                 .iter()
-                .find(|(_, known)| known == unit)
+                .find(|(_, candidate)| candidate == unit)
                 .map_or("ns", |(name, _)| name),
             Self::SpreadsheetDays => "days",
             Self::Date(DateOrder::Ymd) => "ymd",
@@ -118,15 +119,15 @@ impl TimeFormat {
     }
 
     /// Parses a time. `zone` applies if the text does not name one.
-    pub(super) fn parse(&self, text: &str, zone: Zone) -> Result<Instant, TimeError> {
+    pub(super) fn parse(&self, text: &str, zone: TimeZoneSpec) -> Result<ParsedTime, TimeError> {
         let parsed = match self {
             Self::Unix(unit) => {
-                return scale(text, *unit)
-                    .map(Instant::Exact)
+                return parse_scaled(text, *unit)
+                    .map(ParsedTime::Exact)
                     .ok_or(TimeError::Unreadable);
             }
-            Self::DateOrUnix(unit) => match scale(text, *unit) {
-                Some(time) => return Ok(Instant::Exact(time)),
+            Self::DateOrUnix(unit) => match parse_scaled(text, *unit) {
+                Some(time) => return Ok(ParsedTime::Exact(time)),
                 None => parse_date_time(text, DateOrder::Ymd),
             },
             Self::SpreadsheetDays => spreadsheet_time(text).map(|local| (local, None)),
@@ -144,7 +145,11 @@ impl TimeFormat {
 
     /// Returns true if a text that this format has parsed is evidence for the format. Any number is a time in some
     /// unit, so it only counts if the result is a usual time.
-    pub(super) fn is_supported_by(&self, text: &str, parsed: &Result<Instant, TimeError>) -> bool {
+    pub(super) fn is_supported_by(
+        &self,
+        text: &str,
+        parsed: &Result<ParsedTime, TimeError>,
+    ) -> bool {
         match (self, parsed) {
             (_, Err(TimeError::Unreadable)) => false,
             (Self::Unix(_) | Self::SpreadsheetDays, Ok(instant)) => {
@@ -163,7 +168,7 @@ impl TimeFormat {
 /// The unit coarser than nanoseconds in which a number is a usual time.
 pub(super) fn plausible_coarse_unit(text: &str) -> Option<&'static str> {
     let is_plausible =
-        |unit: i64| scale(text, unit).is_some_and(|time| PLAUSIBLE_TIMES.contains(&time));
+        |unit: i64| parse_scaled(text, unit).is_some_and(|time| PLAUSIBLE_TIMES.contains(&time));
     UNITS[..3]
         .iter()
         .find(|(_, unit)| is_plausible(*unit))
@@ -171,27 +176,33 @@ pub(super) fn plausible_coarse_unit(text: &str) -> Option<&'static str> {
 }
 
 fn spreadsheet_time(text: &str) -> Option<chrono::NaiveDateTime> {
-    let time = scale(text, DAY_NS)?.checked_sub(DAYS_BEFORE_1970 * DAY_NS)?;
+    let time = parse_scaled(text, DAY_NS)?.checked_sub(DAYS_BEFORE_1970 * DAY_NS)?;
     // The fraction of a serial number is accurate to milliseconds only.
     DateTime::from_timestamp_millis((time + 500_000).div_euclid(1_000_000))
         .map(|time| time.naive_utc())
 }
 
 /// Parses a decimal number and multiplies it by `unit`.
-pub(super) fn scale(text: &str, unit: i64) -> Option<i64> {
-    let (whole, fraction) = match text.bytes().skip(1).position(|byte| !byte.is_ascii_digit()) {
-        None => (text, ""),
-        Some(position) => {
-            let (whole, rest) = text.split_at_checked(position + 1)?;
-            (whole, rest.strip_prefix(['.', ','])?)
-        }
-    };
-    let whole = whole.parse::<i64>().ok()?.checked_mul(unit)?;
+pub(super) fn parse_scaled(text: &str, unit: i64) -> Option<i64> {
+    let (integer_part, fraction) =
+        match text.bytes().skip(1).position(|byte| !byte.is_ascii_digit()) {
+            None => (text, ""),
+            Some(position) => {
+                let (integer_part, rest) = text.split_at_checked(position + 1)?;
+                (integer_part, rest.strip_prefix(['.', ','])?)
+            }
+        };
+    let integer_part = integer_part.parse::<i64>().ok()?.checked_mul(unit)?;
     if fraction.is_empty() {
-        return Some(whole);
+        return Some(integer_part);
     }
     let fraction = is_digits(fraction).then(|| &fraction[..fraction.len().min(15)])?;
     let divisor = 10_i128.pow(u32::try_from(fraction.len()).ok()?);
-    let part = i64::try_from(i128::from(unit) * fraction.parse::<i128>().ok()? / divisor).ok()?;
-    whole.checked_add(if text.starts_with('-') { -part } else { part })
+    let scaled_fraction =
+        i64::try_from(i128::from(unit) * fraction.parse::<i128>().ok()? / divisor).ok()?;
+    integer_part.checked_add(if text.starts_with('-') {
+        -scaled_fraction
+    } else {
+        scaled_fraction
+    })
 }

@@ -4,12 +4,12 @@ use points::FieldType;
 use points::calendar::{DAY_NS, HOUR_NS};
 use points::line_protocol::FieldValue;
 
-use super::number::{DecimalMark, from_accounting, parse_float, parse_integer};
-use super::time::{SECOND, scale};
+use super::number::{DecimalMark, normalize_accounting, parse_float, parse_integer};
+use super::time::{SECOND, parse_scaled};
 
 /// How the cells of a column are written.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) enum Syntax {
+pub(super) enum CellSyntax {
     /// The type is inferred from all values of the field.
     #[default]
     Inferred,
@@ -34,7 +34,7 @@ pub(super) struct NumberFormat {
 
 /// The notation of the numbers in a file.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Notation {
+pub(super) struct NumberNotation {
     pub(super) mark: DecimalMark,
     pub(super) accounting: bool,
 }
@@ -42,7 +42,7 @@ pub(super) struct Notation {
 /// A parsed cell; `None` for NaN, which cannot be stored. The error describes the expected value.
 pub(super) type ParsedValue<'a> = Result<Option<FieldValue<'a>>, &'static str>;
 
-impl Syntax {
+impl CellSyntax {
     /// Returns true if this cell is read by the type that is inferred for its field.
     pub(super) fn is_inferred(&self, text: &str) -> bool {
         match self {
@@ -57,7 +57,7 @@ impl Syntax {
         &self,
         text: &'a str,
         field_type: Option<FieldType>,
-        notation: Notation,
+        notation: NumberNotation,
     ) -> ParsedValue<'a> {
         let as_type = |default| parse_as(text, field_type.unwrap_or(default), notation);
         match self {
@@ -75,7 +75,7 @@ impl Syntax {
                 format.parse(text.trim(), field_type.unwrap_or(*declared), notation)
             }
             Self::Boolean(truthy, falsy)
-                if field_type.is_none_or(|given| given == FieldType::Boolean) =>
+                if field_type.is_none_or(|explicit_type| explicit_type == FieldType::Boolean) =>
             {
                 let value = parse_declared_boolean(text.trim(), truthy, falsy);
                 value
@@ -96,7 +96,12 @@ impl Syntax {
 }
 
 impl NumberFormat {
-    fn parse(&self, text: &str, field_type: FieldType, notation: Notation) -> ParsedValue<'static> {
+    fn parse(
+        &self,
+        text: &str,
+        field_type: FieldType,
+        notation: NumberNotation,
+    ) -> ParsedValue<'static> {
         let default = match notation.mark {
             DecimalMark::Point => ". _",
             DecimalMark::Comma => ", _",
@@ -109,37 +114,44 @@ impl NumberFormat {
         let mut separators = separators.chars();
         let (mark, ignored) = (separators.next().unwrap_or('.'), separators.as_str());
         // With `double:,.`, dropping the point of `21.5` would give 215.
-        let whole = text.split(mark).next().unwrap_or_default();
-        let last_group =
-            whole.rsplit_once(|letter| matches!(letter, '.' | ',') && ignored.contains(letter));
+        let integer_part = text.split(mark).next().unwrap_or_default();
+        let last_group = integer_part
+            .rsplit_once(|letter| matches!(letter, '.' | ',') && ignored.contains(letter));
         if last_group
             .is_some_and(|(_, group)| group.bytes().take_while(u8::is_ascii_digit).count() != 3)
         {
             return Err("a number in the format of its column");
         }
-        let mut plain = String::with_capacity(text.len());
+        let mut normalized = String::with_capacity(text.len());
         for letter in text.chars().filter(|letter| !ignored.contains(*letter)) {
             match letter {
                 _ if letter == mark && self.is_strict => return Err("an integer"),
-                _ if letter == mark => plain.push('.'),
+                _ if letter == mark => normalized.push('.'),
                 '.' | ',' => return Err("a number in the format of its column"),
-                _ => plain.push(letter),
+                _ => normalized.push(letter),
             }
         }
         let negative = notation
             .accounting
-            .then(|| from_accounting(&plain))
+            .then(|| normalize_accounting(&normalized))
             .flatten();
-        parse_number(&negative.unwrap_or(plain), field_type, DecimalMark::Point)
+        parse_number(
+            &negative.unwrap_or(normalized),
+            field_type,
+            DecimalMark::Point,
+        )
     }
 }
 
-fn parse_as(text: &str, field_type: FieldType, notation: Notation) -> ParsedValue<'_> {
+fn parse_as(text: &str, field_type: FieldType, notation: NumberNotation) -> ParsedValue<'_> {
     if field_type == FieldType::String {
         return Ok(Some(FieldValue::String(text)));
     }
     let text = text.trim();
-    let negative = notation.accounting.then(|| from_accounting(text)).flatten();
+    let negative = notation
+        .accounting
+        .then(|| normalize_accounting(text))
+        .flatten();
     parse_number(
         negative.as_deref().unwrap_or(text),
         field_type,
@@ -245,7 +257,7 @@ fn parse_duration(text: &str) -> Option<i64> {
             "w" => 7 * DAY_NS,
             _ => return None,
         };
-        total = total.checked_add(scale(number, unit)?)?;
+        total = total.checked_add(parse_scaled(number, unit)?)?;
         rest = tail;
         if rest.is_empty() {
             return Some(if text.starts_with('-') { -total } else { total });

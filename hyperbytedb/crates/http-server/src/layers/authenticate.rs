@@ -10,15 +10,15 @@ use hyper::{Request, Response};
 use tower::{Layer, Service};
 
 /// Checks the head of a request.
-pub trait Gate<Out>: Send + Sync + 'static {
+pub trait AuthGate<Out>: Send + Sync + 'static {
     /// The extension that is attached to admitted requests.
-    type Pass: Clone + Send + Sync + 'static;
+    type Extension: Clone + Send + Sync + 'static;
 
     /// Returns facts about an admitted request, such as its user, or the response that rejects it.
     fn admit(
         &self,
         request: &Parts,
-    ) -> impl Future<Output = Result<Self::Pass, Response<Out>>> + Send;
+    ) -> impl Future<Output = Result<Self::Extension, Response<Out>>> + Send;
 }
 
 /// Wraps services in [`Authenticate`].
@@ -65,7 +65,7 @@ where
     S: Service<Request<In>, Response = Response<Out>> + Clone + Send + 'static,
     S::Future: Send,
     S::Error: Send,
-    G: Gate<Out>,
+    G: AuthGate<Out>,
     In: Send + 'static,
     Out: Send + 'static,
 {
@@ -85,11 +85,11 @@ where
         Box::pin(async move {
             let (mut head, body) = request.into_parts();
             match gate.admit(&head).await {
-                Ok(pass) => {
-                    head.extensions.insert(pass);
+                Ok(extension) => {
+                    head.extensions.insert(extension);
                     inner.call(Request::from_parts(head, body)).await
                 }
-                Err(refusal) => Ok(refusal),
+                Err(rejection) => Ok(rejection),
             }
         })
     }
@@ -103,18 +103,18 @@ mod tests {
 
     /// Admits requests that carry a ticket.
     #[derive(Clone)]
-    struct Tickets;
+    struct TicketGate;
 
     #[derive(Debug, Clone, PartialEq)]
     struct Ticket(String);
 
-    impl Gate<()> for Tickets {
-        type Pass = Ticket;
+    impl AuthGate<()> for TicketGate {
+        type Extension = Ticket;
 
         async fn admit(&self, request: &Parts) -> Result<Ticket, Response<()>> {
             let ticket = request.headers.get("ticket").and_then(|t| t.to_str().ok());
-            let refusal = || Response::builder().status(401).body(()).unwrap();
-            ticket.map(|t| Ticket(t.into())).ok_or_else(refusal)
+            let rejection = || Response::builder().status(401).body(()).unwrap();
+            ticket.map(|t| Ticket(t.into())).ok_or_else(rejection)
         }
     }
 
@@ -127,26 +127,26 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_admitted_come_through_and_are_known() {
+    async fn only_admitted_requests_reach_inner_service() {
         let (inner, mut handle) =
             tower_test::mock::pair::<Request<Full<&'static [u8]>>, Response<()>>();
-        let service = AuthenticateLayer::new(Tickets).layer(inner);
-        let refused = service.clone().oneshot(request(None));
+        let service = AuthenticateLayer::new(TicketGate).layer(inner);
+        let rejected = service.clone().oneshot(request(None));
         handle.allow(2);
-        assert_eq!(refused.await.unwrap().status(), 401);
+        assert_eq!(rejected.await.unwrap().status(), 401);
         let admitted = tokio::spawn(service.oneshot(request(Some("mine"))));
-        let (seen, send) = handle.next_request().await.unwrap();
-        assert_eq!(seen.extensions().get(), Some(&Ticket("mine".into())));
+        let (received, send) = handle.next_request().await.unwrap();
+        assert_eq!(received.extensions().get(), Some(&Ticket("mine".into())));
         send.send_response(Response::new(()));
         assert_eq!(admitted.await.unwrap().unwrap().status(), 200);
     }
 
     #[tokio::test]
-    async fn it_is_ready_when_the_service_below_is() {
+    async fn readiness_follows_inner_service() {
         let (inner, mut handle) =
             tower_test::mock::pair::<Request<Full<&'static [u8]>>, Response<()>>();
         let mut service =
-            tower_test::mock::Spawn::new(AuthenticateLayer::new(Tickets).layer(inner));
+            tower_test::mock::Spawn::new(AuthenticateLayer::new(TicketGate).layer(inner));
         handle.allow(0);
         assert!(service.poll_ready().is_pending());
         handle.allow(1);

@@ -8,12 +8,12 @@ use futures_util::future::Either;
 use tower::{Layer, Service};
 
 /// A request that carries its user and its action.
-pub trait Guarded {
-    type Refusal;
+pub trait Authorizable {
+    type Rejection;
 
     /// # Errors
     /// When the user is not authorized for the action.
-    fn check(&self) -> Result<(), Self::Refusal>;
+    fn check(&self) -> Result<(), Self::Rejection>;
 }
 
 /// Wraps services in [`Authorize`].
@@ -43,9 +43,9 @@ impl<S> Authorize<S> {
 
 impl<S, R> Service<R> for Authorize<S>
 where
-    R: Guarded,
+    R: Authorizable,
     S: Service<R>,
-    S::Error: From<R::Refusal>,
+    S::Error: From<R::Rejection>,
 {
     type Response = S::Response;
     type Error = S::Error;
@@ -58,7 +58,7 @@ where
     fn call(&mut self, request: R) -> Self::Future {
         match request.check() {
             Ok(()) => Either::Left(self.inner.call(request)),
-            Err(refusal) => Either::Right(ready(Err(refusal.into()))),
+            Err(rejection) => Either::Right(ready(Err(rejection.into()))),
         }
     }
 }
@@ -69,32 +69,35 @@ mod tests {
     use tower::ServiceExt;
 
     #[derive(Debug, PartialEq)]
-    struct Wish {
-        may: bool,
+    struct TestRequest {
+        is_allowed: bool,
     }
 
     #[derive(Debug, thiserror::Error)]
     #[error("no")]
-    struct No;
+    struct Denied;
 
-    impl Guarded for Wish {
-        type Refusal = No;
+    impl Authorizable for TestRequest {
+        type Rejection = Denied;
 
-        fn check(&self) -> Result<(), No> {
-            self.may.then_some(()).ok_or(No)
+        fn check(&self) -> Result<(), Denied> {
+            self.is_allowed.then_some(()).ok_or(Denied)
         }
     }
 
     #[tokio::test]
-    async fn what_is_refused_never_reaches_the_service() {
-        let (inner, mut handle) = tower_test::mock::pair::<Wish, &str>();
+    async fn rejected_request_never_reaches_inner_service() {
+        let (inner, mut handle) = tower_test::mock::pair::<TestRequest, &str>();
         let service = AuthorizeLayer.layer(inner);
         handle.allow(2);
-        let refused = service.clone().oneshot(Wish { may: false }).await;
-        assert_eq!(refused.unwrap_err().to_string(), "no");
-        let granted = tokio::spawn(service.oneshot(Wish { may: true }));
-        let (seen, send) = handle.next_request().await.unwrap();
-        assert_eq!(seen, Wish { may: true });
+        let rejected = service
+            .clone()
+            .oneshot(TestRequest { is_allowed: false })
+            .await;
+        assert_eq!(rejected.unwrap_err().to_string(), "no");
+        let granted = tokio::spawn(service.oneshot(TestRequest { is_allowed: true }));
+        let (received, send) = handle.next_request().await.unwrap();
+        assert_eq!(received, TestRequest { is_allowed: true });
         send.send_response("done");
         assert_eq!(granted.await.unwrap().unwrap(), "done");
     }

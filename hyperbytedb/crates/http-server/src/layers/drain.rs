@@ -17,24 +17,24 @@ use tokio::time::Instant;
 use tower::{Layer, Service};
 
 use super::receive::ReceiveLimits;
-use super::{Finish, Finished};
+use super::{FinishFuture, FinishResponse};
 
 /// The minimum average rate of a body in bytes per second. For a slower body, the stall timeout applies to the whole
 /// body instead of to each pause.
-const RATE_BYTES_MIN: u64 = 1024;
+const MIN_BYTES_PER_SECOND: u64 = 1024;
 
 /// Request extension that keeps the connection busy while any clone of it exists.
 #[derive(Clone)]
-pub struct Busy(
+pub struct BusyGuard(
     /// Held only for its drop.
     #[allow(dead_code)]
     Arc<dyn Any + Send + Sync>,
 );
 
-impl Busy {
+impl BusyGuard {
     #[must_use]
-    pub fn new(kept: Arc<dyn Any + Send + Sync>) -> Self {
-        Self(kept)
+    pub fn new(guard: Arc<dyn Any + Send + Sync>) -> Self {
+        Self(guard)
     }
 }
 
@@ -43,23 +43,23 @@ impl Busy {
 pub struct MinimumRate {
     started: Instant,
     /// The longest pause between two reads.
-    stall: Duration,
+    stall_timeout: Duration,
 }
 
 impl MinimumRate {
     #[must_use]
-    pub fn new(stall: Duration) -> Self {
+    pub fn new(stall_timeout: Duration) -> Self {
         Self {
             started: Instant::now(),
-            stall,
+            stall_timeout,
         }
     }
 
     /// The deadline for the next read after `bytes` bytes have arrived.
     #[must_use]
     pub fn deadline(&self, bytes: usize) -> Instant {
-        let earned = Duration::from_secs(bytes as u64 / RATE_BYTES_MIN);
-        (self.started + self.stall + earned).min(Instant::now() + self.stall)
+        let allowance = Duration::from_secs(bytes as u64 / MIN_BYTES_PER_SECOND);
+        (self.started + self.stall_timeout + allowance).min(Instant::now() + self.stall_timeout)
     }
 }
 
@@ -97,12 +97,12 @@ pub struct Drain<S> {
 
 impl<S, In, Out> Service<Request<In>> for Drain<S>
 where
-    S: Service<Request<Unread<In>>, Response = Response<Out>>,
+    S: Service<Request<DrainingBody<In>>, Response = Response<Out>>,
     In: Body<Data = Bytes> + Unpin + Send + 'static,
 {
     type Response = Response<Out>;
     type Error = S::Error;
-    type Future = Finished<S::Future, Continued>;
+    type Future = FinishFuture<S::Future, ContinueTracker>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.inner.poll_ready(context)
@@ -110,44 +110,48 @@ where
 
     fn call(&mut self, request: Request<In>) -> Self::Future {
         let (head, body) = request.into_parts();
-        let mut body = Unread::new(body, self.limits);
-        body.busy = head.extensions.get::<Busy>().cloned();
+        let mut body = DrainingBody::new(body, self.limits);
+        body.busy = head.extensions.get::<BusyGuard>().cloned();
         // HTTP/2 can respond before the request is complete.
-        let waits = head.headers.contains_key(EXPECT) && head.version <= Version::HTTP_11;
-        body.continued = waits.then(Arc::default);
-        let continued = Continued(body.continued.clone());
-        Finished::new(self.inner.call(Request::from_parts(head, body)), continued)
+        let expects_continue =
+            head.headers.contains_key(EXPECT) && head.version <= Version::HTTP_11;
+        body.continued = expects_continue.then(Arc::default);
+        let continued = ContinueTracker(body.continued.clone());
+        FinishFuture::new(self.inner.call(Request::from_parts(head, body)), continued)
     }
 }
 
 /// Records whether a client that sent `Expect: 100-continue` was told to continue. If not, its connection is closed
 /// after the response, because the server cannot know whether the client still sends the body.
 #[derive(Debug)]
-pub struct Continued(Option<Arc<AtomicBool>>);
+pub struct ContinueTracker(Option<Arc<AtomicBool>>);
 
-impl<Out, E> Finish<Result<Response<Out>, E>> for Continued {
+impl<Out, E> FinishResponse<Result<Response<Out>, E>> for ContinueTracker {
     type Output = Result<Response<Out>, E>;
 
-    fn finish(self, answered: Self::Output) -> Self::Output {
-        let mut answer = answered?;
-        if self.0.is_some_and(|given| !given.load(Ordering::Relaxed)) {
+    fn finish(self, result: Self::Output) -> Self::Output {
+        let mut response = result?;
+        if self
+            .0
+            .is_some_and(|continued| !continued.load(Ordering::Relaxed))
+        {
             let close = HeaderValue::from_static("close");
-            answer.headers_mut().insert(CONNECTION, close);
+            response.headers_mut().insert(CONNECTION, close);
         }
-        Ok(answer)
+        Ok(response)
     }
 }
 
 /// A body whose unread rest is read and discarded after this is dropped.
-pub struct Unread<B: Body<Data = Bytes> + Unpin + Send + 'static> {
+pub struct DrainingBody<B: Body<Data = Bytes> + Unpin + Send + 'static> {
     body: Option<B>,
     limits: ReceiveLimits,
-    busy: Option<Busy>,
+    busy: Option<BusyGuard>,
     /// Set once the client has received `100 Continue`, which the first read of the body triggers.
     continued: Option<Arc<AtomicBool>>,
 }
 
-impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Unread<B> {
+impl<B: Body<Data = Bytes> + Unpin + Send + 'static> DrainingBody<B> {
     #[must_use]
     pub fn new(body: B, limits: ReceiveLimits) -> Self {
         Self {
@@ -159,12 +163,12 @@ impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Unread<B> {
     }
 
     /// Skips the rest of the body, because it is missing or unusable.
-    pub fn give_up(&mut self) {
+    pub fn abandon(&mut self) {
         self.body = None;
     }
 }
 
-impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Body for Unread<B> {
+impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Body for DrainingBody<B> {
     type Data = Bytes;
     type Error = B::Error;
 
@@ -196,7 +200,7 @@ impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Body for Unread<B> {
     }
 }
 
-impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Drop for Unread<B> {
+impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Drop for DrainingBody<B> {
     fn drop(&mut self) {
         let Some(body) = self.body.take() else {
             return;
@@ -211,14 +215,14 @@ impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Drop for Unread<B> {
 }
 
 /// Reads a body to its end or to the limits, and discards it.
-async fn discard<B>(mut body: B, limits: ReceiveLimits, _busy: Option<Busy>)
+async fn discard<B>(mut body: B, limits: ReceiveLimits, _busy: Option<BusyGuard>)
 where
     B: Body<Data = Bytes> + Unpin,
 {
-    let pace = MinimumRate::new(limits.stall);
+    let rate = MinimumRate::new(limits.read_timeout);
     let mut bytes = 0;
     while bytes <= limits.body_bytes_max {
-        let frame = tokio::time::timeout_at(pace.deadline(bytes), body.frame()).await;
+        let frame = tokio::time::timeout_at(rate.deadline(bytes), body.frame()).await;
         let Ok(Some(Ok(frame))) = frame else {
             return;
         };
@@ -236,13 +240,13 @@ mod tests {
         body_bytes_max: 8,
         peer_body_bytes_max: 8,
         memory_bytes_max: 8,
-        stall: Duration::from_secs(60),
+        read_timeout: Duration::from_secs(60),
     };
 
     /// A body that arrives through a channel.
-    struct Coming(mpsc::Receiver<&'static str>);
+    struct ChannelBody(mpsc::Receiver<&'static str>);
 
-    impl Body for Coming {
+    impl Body for ChannelBody {
         type Data = Bytes;
         type Error = Infallible;
 
@@ -250,14 +254,14 @@ mod tests {
             mut self: Pin<&mut Self>,
             context: &mut Context<'_>,
         ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-            let piece = self.0.poll_recv(context);
-            piece.map(|piece| Some(Ok(Frame::data(Bytes::from(piece?)))))
+            let chunk = self.0.poll_recv(context);
+            chunk.map(|chunk| Some(Ok(Frame::data(Bytes::from(chunk?)))))
         }
     }
 
     /// Responds without reading the body, which the test can send through the channel.
-    async fn answered(expect: bool) -> (Response<()>, mpsc::Sender<&'static str>) {
-        let inner = tower::service_fn(|_request: Request<Unread<Coming>>| async move {
+    async fn respond_without_reading(expect: bool) -> (Response<()>, mpsc::Sender<&'static str>) {
+        let inner = tower::service_fn(|_request: Request<DrainingBody<ChannelBody>>| async move {
             Ok::<_, Infallible>(Response::new(()))
         });
         let (send, receive) = mpsc::channel(1);
@@ -265,15 +269,15 @@ mod tests {
         if expect {
             request = request.header(EXPECT, "100-continue");
         }
-        let request = request.body(Coming(receive)).unwrap();
-        let answer = DrainLayer::new(LIMITS).layer(inner).call(request).await;
-        (answer.unwrap(), send)
+        let request = request.body(ChannelBody(receive)).unwrap();
+        let response = DrainLayer::new(LIMITS).layer(inner).call(request).await;
+        (response.unwrap(), send)
     }
 
     #[tokio::test]
-    async fn the_rest_of_a_body_is_taken_in_within_bounds_after_the_answer() {
-        let (answer, send) = answered(false).await;
-        assert!(!answer.headers().contains_key(CONNECTION));
+    async fn drains_body_up_to_limit_after_response() {
+        let (response, send) = respond_without_reading(false).await;
+        assert!(!response.headers().contains_key(CONNECTION));
         for _ in 0..3 {
             send.send("four").await.unwrap();
         }
@@ -282,9 +286,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_asks_for_a_body_that_waits_for_leave() {
-        let (answer, send) = answered(true).await;
-        assert_eq!(answer.headers()[CONNECTION], "close");
+    async fn expect_continue_body_is_not_drained() {
+        let (response, send) = respond_without_reading(true).await;
+        assert_eq!(response.headers()[CONNECTION], "close");
         assert!(send.is_closed());
     }
 }

@@ -7,40 +7,40 @@ use std::task::{Context, Poll, ready};
 use pin_project_lite::pin_project;
 
 /// Processes the response of the inner service.
-pub trait Finish<A> {
+pub trait FinishResponse<A> {
     type Output;
 
-    fn finish(self, answered: A) -> Self::Output;
+    fn finish(self, result: A) -> Self::Output;
 }
 
 pin_project! {
     /// A pending response and the step that processes it.
     #[derive(Debug)]
-    pub struct Finished<F, T> {
+    pub struct FinishFuture<F, T> {
         #[pin]
-        answer: F,
+        response: F,
         finish: Option<T>,
     }
 }
 
-impl<F, T> Finished<F, T> {
+impl<F, T> FinishFuture<F, T> {
     /// `finish` is dropped with the response future if the caller gives up.
-    pub fn new(answer: F, finish: T) -> Self {
+    pub fn new(response: F, finish: T) -> Self {
         Self {
-            answer,
+            response,
             finish: Some(finish),
         }
     }
 }
 
-impl<F: Future, T: Finish<F::Output>> Future for Finished<F, T> {
+impl<F: Future, T: FinishResponse<F::Output>> Future for FinishFuture<F, T> {
     type Output = T::Output;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T::Output> {
         let this = self.project();
-        let answered = ready!(this.answer.poll(context));
+        let result = ready!(this.response.poll(context));
         match this.finish.take() {
-            Some(finish) => Poll::Ready(finish.finish(answered)),
+            Some(finish) => Poll::Ready(finish.finish(result)),
             // Reached only if polled again after completion.
             None => Poll::Pending,
         }

@@ -28,7 +28,7 @@ pub enum HeadError {
     #[error(
         "timeout: the request headers were not received within {} s (server.header_timeout_secs)", .0.as_secs_f64()
     )]
-    Slow(Duration),
+    Timeout(Duration),
 }
 
 /// A query string that is too long for the HTTP library. The request's URI then has an empty query.
@@ -37,7 +37,7 @@ pub struct LongQuery(pub Arc<str>);
 
 /// The query string of a request, from its URI or its extensions.
 #[must_use]
-pub fn query_of<'a>(uri: &'a Uri, extensions: &'a Extensions) -> &'a str {
+pub fn query_string<'a>(uri: &'a Uri, extensions: &'a Extensions) -> &'a str {
     match extensions.get::<LongQuery>() {
         Some(LongQuery(query)) => query,
         None => uri.query().unwrap_or_default(),

@@ -7,12 +7,12 @@ use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Request, Response};
 use tower::{Layer, Service};
 
-use super::{Finish, Finished, RequestId};
+use super::{FinishFuture, FinishResponse, RequestId};
 
 /// Clients read the version to choose a protocol; they test for the prefix `1.`.
 pub const VERSION: &str = concat!("1.12.4-hyperbytedb.", env!("CARGO_PKG_VERSION"));
 /// The longest id that is accepted from a client.
-const ID_BYTES_MAX: usize = 128;
+const MAX_ID_BYTES: usize = 128;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("request-id");
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -20,7 +20,7 @@ const X_VERSION: HeaderName = HeaderName::from_static("x-influxdb-version");
 const X_BUILD: HeaderName = HeaderName::from_static("x-influxdb-build");
 
 /// The number of headers added to every response.
-const MARKS: usize = 4;
+const ADDED_HEADER_COUNT: usize = 4;
 
 /// Wraps services in [`Identify`].
 #[derive(Debug, Clone, Copy)]
@@ -46,50 +46,50 @@ where
 {
     type Response = Response<Out>;
     type Error = S::Error;
-    type Future = Finished<S::Future, Mark>;
+    type Future = FinishFuture<S::Future, AddHeaders>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.inner.poll_ready(context)
     }
 
     fn call(&mut self, mut request: Request<In>) -> Self::Future {
-        let id = given_id(request.headers()).unwrap_or_else(fresh_id);
+        let id = client_request_id(request.headers()).unwrap_or_else(generate_request_id);
         request.extensions_mut().insert(RequestId(id.clone()));
-        Finished::new(self.inner.call(request), Mark(id))
+        FinishFuture::new(self.inner.call(request), AddHeaders(id))
     }
 }
 
 /// Adds the headers, including this id, to a response.
 #[derive(Debug)]
-pub struct Mark(Arc<str>);
+pub struct AddHeaders(Arc<str>);
 
-impl<Out, E> Finish<Result<Response<Out>, E>> for Mark {
+impl<Out, E> FinishResponse<Result<Response<Out>, E>> for AddHeaders {
     type Output = Result<Response<Out>, E>;
 
-    fn finish(self, answered: Self::Output) -> Self::Output {
-        let mut response = answered?;
-        mark(response.headers_mut(), &self.0);
+    fn finish(self, result: Self::Output) -> Self::Output {
+        let mut response = result?;
+        add_headers(response.headers_mut(), &self.0);
         Ok(response)
     }
 }
 
 /// The client's own id, if it is safe to use in a header and in logs.
-fn given_id(headers: &HeaderMap) -> Option<Arc<str>> {
+fn client_request_id(headers: &HeaderMap) -> Option<Arc<str>> {
     let value = headers
         .get(X_REQUEST_ID)
         .or_else(|| headers.get(REQUEST_ID))?;
     let text = value.to_str().ok()?;
-    (!text.is_empty() && text.len() <= ID_BYTES_MAX).then(|| Arc::from(text))
+    (!text.is_empty() && text.len() <= MAX_ID_BYTES).then(|| Arc::from(text))
 }
 
-fn fresh_id() -> Arc<str> {
+fn generate_request_id() -> Arc<str> {
     let mut text = uuid::Uuid::encode_buffer();
     Arc::from(&*uuid::Uuid::new_v4().hyphenated().encode_lower(&mut text))
 }
 
-fn mark(headers: &mut HeaderMap, id: &str) {
+fn add_headers(headers: &mut HeaderMap, id: &str) {
     // Reserves space for all of them at once; most responses have enough already.
-    headers.reserve(MARKS);
+    headers.reserve(ADDED_HEADER_COUNT);
     if let Ok(id) = HeaderValue::from_str(id) {
         headers.insert(REQUEST_ID, id.clone());
         headers.insert(X_REQUEST_ID, id);
@@ -103,26 +103,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clients_id_is_kept_and_a_missing_or_huge_one_replaced() {
+    fn client_request_id_is_kept_unless_missing_or_too_long() {
         let mut headers = HeaderMap::new();
-        assert_eq!(given_id(&headers), None);
+        assert_eq!(client_request_id(&headers), None);
         headers.insert(X_REQUEST_ID, HeaderValue::from_static("abc"));
-        assert_eq!(given_id(&headers).as_deref(), Some("abc"));
+        assert_eq!(client_request_id(&headers).as_deref(), Some("abc"));
         headers.insert(
             X_REQUEST_ID,
             HeaderValue::from_str(&"x".repeat(200)).unwrap(),
         );
-        assert_eq!(given_id(&headers), None);
+        assert_eq!(client_request_id(&headers), None);
     }
 
     #[tokio::test]
-    async fn every_answer_carries_version_and_id() {
+    async fn every_response_has_version_and_request_id() {
         let inner = tower::service_fn(|request: Request<()>| async move {
-            let seen = request
+            let request_id = request
                 .extensions()
                 .get::<RequestId>()
                 .map(|id| id.0.clone());
-            assert_eq!(seen.as_deref(), Some("mine"));
+            assert_eq!(request_id.as_deref(), Some("mine"));
             Ok::<_, std::convert::Infallible>(Response::new(()))
         });
         let mut service = IdentifyLayer.layer(inner);

@@ -10,25 +10,25 @@ use hyper::{Method, Request, Response};
 use parking_lot::Mutex;
 use tower::{Layer, Service};
 
-use super::{Finished, Held, Keep, RequestId};
+use super::{AttachGuard, FinishFuture, GuardedBody, RequestId};
 
 /// The running requests, in the order of their arrival.
 #[derive(Debug, Clone, Default)]
-pub struct InFlight(Arc<Requests>);
+pub struct InFlight(Arc<RequestRegistry>);
 
 #[derive(Debug, Default)]
-struct Requests {
-    next: AtomicU64,
-    running: Mutex<BTreeMap<u64, Running>>,
+struct RequestRegistry {
+    next_number: AtomicU64,
+    running: Mutex<BTreeMap<u64, RequestRecord>>,
 }
 
 #[derive(Debug)]
-struct Running {
+struct RequestRecord {
     id: Arc<str>,
     method: Method,
     /// Without the query string, which may contain passwords.
     path: String,
-    since: Instant,
+    started: Instant,
 }
 
 /// A running request.
@@ -46,26 +46,26 @@ impl InFlight {
     #[must_use]
     pub fn list(&self) -> Vec<RunningRequest> {
         let running = self.0.running.lock();
-        let shown = |request: &Running| RunningRequest {
+        let describe = |request: &RequestRecord| RunningRequest {
             id: request.id.to_string(),
             method: request.method.to_string(),
             path: request.path.clone(),
-            age: request.since.elapsed(),
+            age: request.started.elapsed(),
         };
-        running.values().map(shown).collect()
+        running.values().map(describe).collect()
     }
 
-    fn enter<B>(&self, request: &Request<B>) -> Entry {
+    fn register<B>(&self, request: &Request<B>) -> InFlightGuard {
         let id = request.extensions().get::<RequestId>();
-        let number = self.0.next.fetch_add(1, Ordering::Relaxed);
-        let running = Running {
+        let number = self.0.next_number.fetch_add(1, Ordering::Relaxed);
+        let running = RequestRecord {
             id: id.map_or_else(|| Arc::from(""), |id| id.0.clone()),
             method: request.method().clone(),
             path: request.uri().path().to_string(),
-            since: Instant::now(),
+            started: Instant::now(),
         };
         self.0.running.lock().insert(number, running);
-        Entry {
+        InFlightGuard {
             requests: self.0.clone(),
             number,
         }
@@ -74,12 +74,12 @@ impl InFlight {
 
 /// Removes the request on drop.
 #[derive(Debug)]
-pub struct Entry {
-    requests: Arc<Requests>,
+pub struct InFlightGuard {
+    requests: Arc<RequestRegistry>,
     number: u64,
 }
 
-impl Drop for Entry {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
         self.requests.running.lock().remove(&self.number);
     }
@@ -111,17 +111,17 @@ impl<S, In, Out> Service<Request<In>> for InFlightService<S>
 where
     S: Service<Request<In>, Response = Response<Out>>,
 {
-    type Response = Response<Held<Out, Entry>>;
+    type Response = Response<GuardedBody<Out, InFlightGuard>>;
     type Error = S::Error;
-    type Future = Finished<S::Future, Keep<Entry>>;
+    type Future = FinishFuture<S::Future, AttachGuard<InFlightGuard>>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.inner.poll_ready(context)
     }
 
     fn call(&mut self, request: Request<In>) -> Self::Future {
-        let entry = self.in_flight.enter(&request);
-        Finished::new(self.inner.call(request), Keep(entry))
+        let guard = self.in_flight.register(&request);
+        FinishFuture::new(self.inner.call(request), AttachGuard(guard))
     }
 }
 
@@ -130,11 +130,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_request_is_listed_until_its_answer_is_gone() {
+    async fn request_is_listed_until_response_is_dropped() {
         let in_flight = InFlight::default();
-        let seen = in_flight.clone();
+        let observer = in_flight.clone();
         let inner = tower::service_fn(move |_request: Request<()>| {
-            let listed = seen.list();
+            let listed = observer.list();
             async move {
                 assert_eq!(listed.len(), 1);
                 assert_eq!(
@@ -147,22 +147,22 @@ mod tests {
         let mut service = InFlightLayer(in_flight.clone()).layer(inner);
         let mut request = Request::post("/write?p=secret").body(()).unwrap();
         request.extensions_mut().insert(RequestId("a".into()));
-        let answer = service.call(request).await.unwrap();
+        let response = service.call(request).await.unwrap();
         assert_eq!(in_flight.list().len(), 1);
-        drop(answer);
+        drop(response);
         assert!(in_flight.list().is_empty());
     }
 
     #[tokio::test]
-    async fn a_request_that_is_given_up_is_not_listed() {
+    async fn cancelled_request_is_not_listed() {
         let in_flight = InFlight::default();
         let inner = tower::service_fn(|_request: Request<()>| {
             std::future::pending::<Result<Response<()>, std::convert::Infallible>>()
         });
         let mut service = InFlightLayer(in_flight.clone()).layer(inner);
-        let answer = service.call(Request::new(()));
+        let response = service.call(Request::new(()));
         assert_eq!(in_flight.list().len(), 1);
-        drop(answer);
+        drop(response);
         assert!(in_flight.list().is_empty());
     }
 }

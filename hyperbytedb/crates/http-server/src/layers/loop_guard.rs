@@ -25,20 +25,20 @@ pub struct Replicated;
 #[error(
     "X-Hyperbytedb-Replicated is reserved for nodes of this cluster, and the sender is not an authenticated node"
 )]
-pub struct Forged;
+pub struct ForgedReplicationHeader;
 
 /// The criteria for authenticated peers.
 #[derive(Debug, Clone, Default)]
-pub struct Peers {
+pub struct PeerAuth {
     /// Empty if the cluster has no secret.
     pub secret: String,
     /// Trust connections with a client certificate.
-    pub certificates: bool,
+    pub trusts_certificates: bool,
     /// Authentication is on: without a secret or certificates, no peer is trusted.
-    pub auth: bool,
+    pub auth_enabled: bool,
 }
 
-impl Peers {
+impl PeerAuth {
     /// Checks whether a request is a replicated write.
     ///
     /// # Errors
@@ -47,53 +47,59 @@ impl Peers {
         &self,
         headers: &HeaderMap,
         extensions: &Extensions,
-    ) -> Result<Option<Replicated>, Forged> {
-        let Some(mark) = headers.get(REPLICATED) else {
+    ) -> Result<Option<Replicated>, ForgedReplicationHeader> {
+        let Some(header) = headers.get(REPLICATED) else {
             return Ok(None);
         };
-        if !mark.as_bytes().eq_ignore_ascii_case(b"true") {
+        if !header.as_bytes().eq_ignore_ascii_case(b"true") {
             return Ok(None);
         }
-        let nothing_to_show = self.secret.is_empty() && !self.certificates && !self.auth;
-        match self.knows::<C>(headers, extensions) || nothing_to_show {
+        let is_unsecured =
+            self.secret.is_empty() && !self.trusts_certificates && !self.auth_enabled;
+        match self.is_authenticated::<C>(headers, extensions) || is_unsecured {
             true => Ok(Some(Replicated)),
-            false => Err(Forged),
+            false => Err(ForgedReplicationHeader),
         }
     }
 
     /// Returns true if a request proves that a node sent it.
     #[must_use]
-    pub fn knows<C: Send + Sync + 'static>(
+    pub fn is_authenticated<C: Send + Sync + 'static>(
         &self,
         headers: &HeaderMap,
         extensions: &Extensions,
     ) -> bool {
-        let given = headers.get(CLUSTER_SECRET);
+        let provided = headers.get(CLUSTER_SECRET);
         let has_secret = !self.secret.is_empty()
-            && given.is_some_and(|given| same_secret(given.as_bytes(), self.secret.as_bytes()));
-        has_secret || (self.certificates && extensions.get::<C>().is_some())
+            && provided
+                .is_some_and(|provided| secrets_match(provided.as_bytes(), self.secret.as_bytes()));
+        has_secret || (self.trusts_certificates && extensions.get::<C>().is_some())
     }
 }
 
 /// Compares two secrets in constant time, so that timing does not reveal where they differ.
 #[must_use]
-pub fn same_secret(a: &[u8], b: &[u8]) -> bool {
-    a.len() == b.len() && a.iter().zip(b).fold(0, |all, (a, b)| all | (a ^ b)) == 0
+pub fn secrets_match(a: &[u8], b: &[u8]) -> bool {
+    a.len() == b.len()
+        && a.iter()
+            .zip(b)
+            .fold(0, |difference, (a, b)| difference | (a ^ b))
+            == 0
 }
 
-/// Wraps services in [`LoopGuard`]. `refuse` creates the response to a forged header. `C` is the extension that the
+/// Wraps services in [`LoopGuard`]. `reject` creates the response to a forged header. `C` is the extension that the
 /// server sets for connections with a client certificate.
 pub struct LoopGuardLayer<Out, C> {
-    peers: Arc<Peers>,
-    refuse: fn(Forged) -> Response<Out>,
+    peers: Arc<PeerAuth>,
+    reject: fn(ForgedReplicationHeader) -> Response<Out>,
     certificate: std::marker::PhantomData<fn() -> C>,
 }
 
 impl<Out, C> LoopGuardLayer<Out, C> {
-    pub fn new(peers: Peers, refuse: fn(Forged) -> Response<Out>) -> Self {
+    pub fn new(peers: PeerAuth, reject: fn(ForgedReplicationHeader) -> Response<Out>) -> Self {
         Self {
             peers: Arc::new(peers),
-            refuse,
+            reject,
             certificate: std::marker::PhantomData,
         }
     }
@@ -106,7 +112,7 @@ impl<S, Out, C> Layer<S> for LoopGuardLayer<Out, C> {
         LoopGuard {
             inner,
             peers: self.peers.clone(),
-            refuse: self.refuse,
+            reject: self.reject,
             certificate: std::marker::PhantomData,
         }
     }
@@ -115,8 +121,8 @@ impl<S, Out, C> Layer<S> for LoopGuardLayer<Out, C> {
 /// See [`LoopGuardLayer`].
 pub struct LoopGuard<S, Out, C> {
     inner: S,
-    peers: Arc<Peers>,
-    refuse: fn(Forged) -> Response<Out>,
+    peers: Arc<PeerAuth>,
+    reject: fn(ForgedReplicationHeader) -> Response<Out>,
     certificate: std::marker::PhantomData<fn() -> C>,
 }
 
@@ -125,7 +131,7 @@ impl<S: Clone, Out, C> Clone for LoopGuard<S, Out, C> {
         Self {
             inner: self.inner.clone(),
             peers: self.peers.clone(),
-            refuse: self.refuse,
+            reject: self.reject,
             certificate: std::marker::PhantomData,
         }
     }
@@ -154,7 +160,7 @@ where
                 request.extensions_mut().insert(replicated);
                 Either::Left(self.inner.call(request))
             }
-            Err(forged) => Either::Right(ready(Ok((self.refuse)(forged)))),
+            Err(forged) => Either::Right(ready(Ok((self.reject)(forged)))),
         }
     }
 }
@@ -166,11 +172,11 @@ mod tests {
     #[derive(Clone)]
     struct Certificate;
 
-    fn told(
-        peers: &Peers,
+    fn is_replicated(
+        peers: &PeerAuth,
         headers: &[(HeaderName, &str)],
         certificate: bool,
-    ) -> Result<bool, Forged> {
+    ) -> Result<bool, ForgedReplicationHeader> {
         let headers = headers
             .iter()
             .map(|(name, value)| (name.clone(), value.parse().unwrap()));
@@ -178,56 +184,68 @@ mod tests {
         if certificate {
             extensions.insert(Certificate);
         }
-        let told = peers.check::<Certificate>(&headers.collect(), &extensions);
-        told.map(|replicated| replicated.is_some())
+        let result = peers.check::<Certificate>(&headers.collect(), &extensions);
+        result.map(|replicated| replicated.is_some())
     }
 
     #[test]
-    fn the_mark_is_believed_of_peers_alone() {
-        let mark = || (REPLICATED, "true");
-        let open = Peers::default();
-        let auth = Peers {
-            auth: true,
-            ..Peers::default()
+    fn replication_header_is_trusted_only_from_peers() {
+        let header = || (REPLICATED, "true");
+        let open = PeerAuth::default();
+        let auth = PeerAuth {
+            auth_enabled: true,
+            ..PeerAuth::default()
         };
-        let secret = Peers {
+        let secret = PeerAuth {
             secret: "s".into(),
             ..auth.clone()
         };
-        let certificates = Peers {
-            certificates: true,
+        let certificates = PeerAuth {
+            trusts_certificates: true,
             ..auth.clone()
         };
-        assert_eq!(told(&secret, &[], false), Ok(false));
-        assert_eq!(told(&secret, &[(REPLICATED, "false")], false), Ok(false));
-        assert_eq!(told(&open, &[mark()], false), Ok(true));
-        assert_eq!(told(&auth, &[mark()], true), Err(Forged));
-        assert_eq!(told(&secret, &[mark()], true), Err(Forged));
+        assert_eq!(is_replicated(&secret, &[], false), Ok(false));
         assert_eq!(
-            told(&secret, &[mark(), (CLUSTER_SECRET, "t")], false),
-            Err(Forged)
+            is_replicated(&secret, &[(REPLICATED, "false")], false),
+            Ok(false)
+        );
+        assert_eq!(is_replicated(&open, &[header()], false), Ok(true));
+        assert_eq!(
+            is_replicated(&auth, &[header()], true),
+            Err(ForgedReplicationHeader)
         );
         assert_eq!(
-            told(&secret, &[mark(), (CLUSTER_SECRET, "s")], false),
+            is_replicated(&secret, &[header()], true),
+            Err(ForgedReplicationHeader)
+        );
+        assert_eq!(
+            is_replicated(&secret, &[header(), (CLUSTER_SECRET, "t")], false),
+            Err(ForgedReplicationHeader)
+        );
+        assert_eq!(
+            is_replicated(&secret, &[header(), (CLUSTER_SECRET, "s")], false),
             Ok(true)
         );
-        assert_eq!(told(&certificates, &[mark()], false), Err(Forged));
-        assert_eq!(told(&certificates, &[mark()], true), Ok(true));
+        assert_eq!(
+            is_replicated(&certificates, &[header()], false),
+            Err(ForgedReplicationHeader)
+        );
+        assert_eq!(is_replicated(&certificates, &[header()], true), Ok(true));
     }
 
     #[tokio::test]
-    async fn a_forged_mark_never_reaches_the_services_below() {
+    async fn forged_header_never_reaches_inner_service() {
         use tower::ServiceExt;
         let inner = tower::service_fn(|request: Request<String>| async move {
             assert!(request.extensions().get::<Replicated>().is_none());
             Ok::<_, std::convert::Infallible>(Response::new(()))
         });
-        let refuse = |_| Response::builder().status(403).body(()).unwrap();
-        let peers = Peers {
-            auth: true,
-            ..Peers::default()
+        let reject = |_| Response::builder().status(403).body(()).unwrap();
+        let peers = PeerAuth {
+            auth_enabled: true,
+            ..PeerAuth::default()
         };
-        let service = LoopGuardLayer::<(), Certificate>::new(peers, refuse).layer(inner);
+        let service = LoopGuardLayer::<(), Certificate>::new(peers, reject).layer(inner);
         let plain = Request::new(String::from("m v=1"));
         assert_eq!(service.clone().oneshot(plain).await.unwrap().status(), 200);
         let mut forged = Request::new(String::from("m v=1"));

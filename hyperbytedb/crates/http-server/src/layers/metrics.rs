@@ -8,29 +8,29 @@ use hyper::{Method, Request, Response, StatusCode};
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use tower::{Layer, Service};
 
-use super::{Finish, Finished, names};
-use crate::metric_cache::Labelled;
+use super::{FinishFuture, FinishResponse, names};
+use crate::metric_cache::LabelledMetrics;
 
 /// Route, method and status class.
 type Labels = [&'static str; 3];
 
 /// The metrics of responses.
-struct Answers {
+struct ResponseMetrics {
     requests: Counter,
     seconds: Histogram,
 }
 
-impl Answers {
-    fn find([route, method, status]: Labels) -> Self {
+impl ResponseMetrics {
+    fn register([route, method, status]: Labels) -> Self {
         Self {
             requests: counter!(names::HTTP_REQUESTS, "route" => route, "method" => method, "status" => status),
             seconds: histogram!(names::HTTP_SECONDS, "route" => route),
         }
     }
 
-    fn add(&self, took: Duration) {
+    fn add(&self, elapsed: Duration) {
         self.requests.increment(1);
-        self.seconds.record(took);
+        self.seconds.record(elapsed);
     }
 }
 
@@ -38,19 +38,19 @@ impl Answers {
 #[derive(Clone)]
 pub struct MetricsLayer {
     in_flight: Gauge,
-    answers: Arc<Labelled<Labels, Answers>>,
-    route_of: fn(&str) -> &'static str,
+    responses: Arc<LabelledMetrics<Labels, ResponseMetrics>>,
+    route_name: fn(&str) -> &'static str,
 }
 
 impl MetricsLayer {
-    /// `route_of` returns the route of a path. All unknown paths must share one name, so that clients cannot create
+    /// `route_name` returns the route of a path. All unknown paths must share one name, so that clients cannot create
     /// labels.
     #[must_use]
-    pub fn new(route_of: fn(&str) -> &'static str) -> Self {
+    pub fn new(route_name: fn(&str) -> &'static str) -> Self {
         Self {
             in_flight: gauge!(names::HTTP_IN_FLIGHT),
-            answers: Arc::default(),
-            route_of,
+            responses: Arc::default(),
+            route_name,
         }
     }
 }
@@ -74,16 +74,16 @@ pub struct Metrics<S> {
 }
 
 /// Counts a request in the gauge until it is answered or its client disconnects.
-struct InFlight(Gauge);
+struct InFlightGaugeGuard(Gauge);
 
-impl InFlight {
+impl InFlightGaugeGuard {
     fn begin(gauge: Gauge) -> Self {
         gauge.increment(1.0);
         Self(gauge)
     }
 }
 
-impl Drop for InFlight {
+impl Drop for InFlightGaugeGuard {
     fn drop(&mut self) {
         self.0.decrement(1.0);
     }
@@ -95,43 +95,45 @@ where
 {
     type Response = Response<Out>;
     type Error = S::Error;
-    type Future = Finished<S::Future, Measure>;
+    type Future = FinishFuture<S::Future, RecordResponse>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.inner.poll_ready(context)
     }
 
     fn call(&mut self, request: Request<In>) -> Self::Future {
-        let measure = Measure {
-            route: (self.settings.route_of)(request.uri().path()),
+        let recorder = RecordResponse {
+            route: (self.settings.route_name)(request.uri().path()),
             method: method_name(request.method()),
-            answers: self.settings.answers.clone(),
-            in_flight: InFlight::begin(self.settings.in_flight.clone()),
+            responses: self.settings.responses.clone(),
+            in_flight: InFlightGaugeGuard::begin(self.settings.in_flight.clone()),
             started: Instant::now(),
         };
-        Finished::new(self.inner.call(request), measure)
+        FinishFuture::new(self.inner.call(request), recorder)
     }
 }
 
 /// Records a response.
-pub struct Measure {
+pub struct RecordResponse {
     route: &'static str,
     method: &'static str,
-    answers: Arc<Labelled<Labels, Answers>>,
-    in_flight: InFlight,
+    responses: Arc<LabelledMetrics<Labels, ResponseMetrics>>,
+    in_flight: InFlightGaugeGuard,
     started: Instant,
 }
 
-impl<Out, E> Finish<Result<Response<Out>, E>> for Measure {
+impl<Out, E> FinishResponse<Result<Response<Out>, E>> for RecordResponse {
     type Output = Result<Response<Out>, E>;
 
-    fn finish(self, answered: Self::Output) -> Self::Output {
-        let response = answered?;
+    fn finish(self, result: Self::Output) -> Self::Output {
+        let response = result?;
         drop(self.in_flight);
-        let labels = [self.route, self.method, class(response.status())];
-        let took = self.started.elapsed();
-        self.answers
-            .count(labels, Answers::find, |all| all.add(took));
+        let labels = [self.route, self.method, status_class(response.status())];
+        let elapsed = self.started.elapsed();
+        self.responses
+            .record(labels, ResponseMetrics::register, |metrics| {
+                metrics.add(elapsed)
+            });
         Ok(response)
     }
 }
@@ -149,7 +151,7 @@ fn method_name(method: &Method) -> &'static str {
     }
 }
 
-fn class(status: StatusCode) -> &'static str {
+fn status_class(status: StatusCode) -> &'static str {
     match status.as_u16() {
         100..200 => "1xx",
         200..300 => "2xx",
@@ -172,24 +174,24 @@ mod tests {
         let recorder = PrometheusBuilder::new().build_recorder();
         let handle = recorder.handle();
         let _recording = metrics::set_default_local_recorder(&recorder);
-        let seen = handle.clone();
+        let observer = handle.clone();
         let inner = tower::service_fn(move |request: Request<()>| {
-            assert!(seen.render().contains("requests_in_flight 1"));
+            assert!(observer.render().contains("requests_in_flight 1"));
             let mut response = Response::new(());
             if request.uri().path() == "/nosuch" {
                 *response.status_mut() = StatusCode::NOT_FOUND;
             }
             std::future::ready(Ok::<_, Infallible>(response))
         });
-        let route_of = |path: &str| if path == "/write" { "/write" } else { "other" };
-        let mut service = MetricsLayer::new(route_of).layer(inner);
+        let route_name = |path: &str| if path == "/write" { "/write" } else { "other" };
+        let mut service = MetricsLayer::new(route_name).layer(inner);
         for (method, path) in [
             ("POST", "/write"),
             ("BREW", "/nosuch"),
             ("GET", "/nosuch?x"),
         ] {
             let request = Request::builder().method(method).uri(path);
-            let _answer = service.call(request.body(()).unwrap()).await;
+            let _response = service.call(request.body(()).unwrap()).await;
         }
         let text = handle.render();
         for line in [
@@ -204,7 +206,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_whose_client_has_gone_is_in_flight_no_longer() {
+    async fn disconnected_request_leaves_in_flight_gauge() {
         let recorder = PrometheusBuilder::new().build_recorder();
         let handle = recorder.handle();
         let _recording = metrics::set_default_local_recorder(&recorder);
@@ -212,9 +214,9 @@ mod tests {
             std::future::pending::<Result<Response<()>, Infallible>>()
         });
         let mut service = MetricsLayer::new(|_| "other").layer(inner);
-        let waiting = service.call(Request::new(()));
+        let pending = service.call(Request::new(()));
         assert!(handle.render().contains("requests_in_flight 1"));
-        drop(waiting);
+        drop(pending);
         assert!(handle.render().contains("requests_in_flight 0"));
     }
 }

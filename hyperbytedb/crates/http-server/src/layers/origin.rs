@@ -10,7 +10,7 @@ use futures_util::future::Either;
 use hyper::{Request, Response};
 use tower::{Layer, Service};
 
-use self::policy::Verdict;
+use self::policy::OriginVerdict;
 pub use self::policy::{OriginError, OriginPolicy};
 
 /// Request extension: a browser sent this request without identifying its page, so it must be read-only.
@@ -24,7 +24,7 @@ pub trait OriginGuard<Out>: Send + Sync + 'static {
     fn is_exempt<In>(&self, request: &Request<In>) -> bool;
 
     /// The response to a rejected request.
-    fn refuse(&self, error: OriginError) -> Response<Out>;
+    fn reject(&self, error: OriginError) -> Response<Out>;
 }
 
 /// Wraps services in [`CheckOrigin`].
@@ -79,12 +79,12 @@ where
     fn call(&mut self, mut request: Request<In>) -> Self::Future {
         let (policy, guard) = &*self.rules;
         match policy.decide(&request) {
-            Verdict::Allow => {}
+            OriginVerdict::Allow => {}
             _ if guard.is_exempt(&request) => {}
-            Verdict::ReadOnly => {
+            OriginVerdict::ReadOnly => {
                 request.extensions_mut().insert(UnknownPage);
             }
-            Verdict::Refuse(error) => return Either::Right(ready(Ok(guard.refuse(error)))),
+            OriginVerdict::Reject(error) => return Either::Right(ready(Ok(guard.reject(error)))),
         }
         Either::Left(self.inner.call(request))
     }

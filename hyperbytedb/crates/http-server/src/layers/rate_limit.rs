@@ -23,13 +23,13 @@ pub struct RateLimited {
 
 /// A token bucket with the capacity of one second.
 #[derive(Debug)]
-struct Bucket {
+struct TokenBucket {
     per_second: f64,
     /// The number of tokens, and the time of that count.
     level: Mutex<(f64, Instant)>,
 }
 
-impl Bucket {
+impl TokenBucket {
     fn new(per_second: u64, now: Instant) -> Self {
         let per_second = per_second as f64;
         Self {
@@ -40,8 +40,8 @@ impl Bucket {
 
     fn take(&self, now: Instant) -> Result<(), RateLimited> {
         let mut level = self.level.lock();
-        let gained = now.saturating_duration_since(level.1).as_secs_f64() * self.per_second;
-        let tokens = (level.0 + gained).min(self.per_second);
+        let refill = now.saturating_duration_since(level.1).as_secs_f64() * self.per_second;
+        let tokens = (level.0 + refill).min(self.per_second);
         if tokens >= 1.0 {
             *level = (tokens - 1.0, now);
             return Ok(());
@@ -58,7 +58,7 @@ impl Bucket {
 #[derive(Clone)]
 pub struct RateLimitLayer {
     classify: Classify,
-    buckets: Option<Arc<PerClass<Bucket>>>,
+    buckets: Option<Arc<PerClass<TokenBucket>>>,
 }
 
 impl RateLimitLayer {
@@ -67,7 +67,7 @@ impl RateLimitLayer {
     pub fn new(per_second: Option<u64>, classify: Classify) -> Self {
         let now = Instant::now();
         let buckets = |per_second: u64| {
-            let bucket = || Bucket::new(per_second.max(1), now);
+            let bucket = || TokenBucket::new(per_second.max(1), now);
             Arc::new(PerClass::new(bucket))
         };
         Self {
@@ -110,11 +110,15 @@ where
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let class = (self.limits.classify)(request.uri().path(), request.headers());
-        let bucket = self.limits.buckets.as_ref().and_then(|all| all.of(class));
+        let bucket = self
+            .limits
+            .buckets
+            .as_ref()
+            .and_then(|buckets| buckets.get(class));
         if let Some(bucket) = bucket
-            && let Err(refused) = bucket.take(Instant::now())
+            && let Err(error) = bucket.take(Instant::now())
         {
-            return Either::Right(ready(Err(refused.into())));
+            return Either::Right(ready(Err(error.into())));
         }
         Either::Left(self.inner.call(request).err_into())
     }
@@ -123,18 +127,18 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::layers::Class;
+    use crate::layers::RequestClass;
     use std::convert::Infallible;
 
     #[test]
-    fn a_bucket_gives_a_second_at_once_and_then_fills_evenly() {
+    fn bucket_allows_burst_then_refills_evenly() {
         let start = Instant::now();
-        let bucket = Bucket::new(4, start);
+        let bucket = TokenBucket::new(4, start);
         for _ in 0..4 {
             bucket.take(start).unwrap();
         }
-        let refused = bucket.take(start).unwrap_err();
-        assert_eq!(refused.retry_after, Duration::from_secs(1));
+        let error = bucket.take(start).unwrap_err();
+        assert_eq!(error.retry_after, Duration::from_secs(1));
         let later = |milliseconds| start + Duration::from_millis(milliseconds);
         bucket.take(later(250)).unwrap();
         bucket.take(later(400)).unwrap_err();
@@ -146,22 +150,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn writes_and_others_have_limits_of_their_own_and_probes_none() {
+    async fn classes_have_separate_limits_and_probes_are_exempt() {
         let classify: Classify = |path, _| match path {
-            "/write" => Class::Write,
-            "/ping" => Class::Probe,
-            _ => Class::Other,
+            "/write" => RequestClass::Write,
+            "/ping" => RequestClass::Probe,
+            _ => RequestClass::Other,
         };
         let inner = tower::service_fn(|_request: Request<()>| async { Ok::<_, Infallible>(()) });
         let mut service = RateLimitLayer::new(Some(1), classify).layer(inner);
-        let mut ask = |path: &str| service.call(Request::get(path).body(()).unwrap());
-        assert!(ask("/write").await.is_ok());
-        let refused = ask("/write").await.unwrap_err();
-        assert!(refused.is::<RateLimited>());
-        assert!(ask("/query").await.is_ok());
-        assert!(ask("/query").await.is_err());
+        let mut send = |path: &str| service.call(Request::get(path).body(()).unwrap());
+        assert!(send("/write").await.is_ok());
+        let error = send("/write").await.unwrap_err();
+        assert!(error.is::<RateLimited>());
+        assert!(send("/query").await.is_ok());
+        assert!(send("/query").await.is_err());
         for _ in 0..10 {
-            assert!(ask("/ping").await.is_ok());
+            assert!(send("/ping").await.is_ok());
         }
     }
 }

@@ -16,13 +16,13 @@ use metrics::{Gauge, gauge};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tower::{BoxError, Layer, Service};
 
-use super::drain::{MinimumRate, Unread};
+use super::drain::{DrainingBody, MinimumRate};
 use super::{Replicated, names};
 
 /// The unit in which memory is counted, in bytes.
 const UNIT_BYTES: usize = 1024;
 /// The largest buffer that is allocated before the body arrives.
-const ROOM_BYTES_MAX: usize = 256 << 10;
+const PREALLOCATED_BYTES_MAX: usize = 256 << 10;
 
 /// The reason why a body was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -31,15 +31,15 @@ pub enum ReceiveError {
     #[error("Request Entity Too Large")]
     TooLarge,
     #[error("timed out reading the request body (server.body_timeout_secs); try again")]
-    Slow,
+    Timeout,
     /// The bodies of all requests together have reached the memory limit.
     #[error(
         "the server is overloaded: request bodies have reached the memory limit (server.body_memory_max_mb); try again"
     )]
-    NoRoom,
+    MemoryLimit,
     /// The client disconnected or sent an invalid body.
     #[error("{0}")]
-    Broken(String),
+    ReadFailed(String),
 }
 
 /// The limits of bodies.
@@ -52,7 +52,7 @@ pub struct ReceiveLimits {
     /// The memory limit of all bodies whose requests are still being processed.
     pub memory_bytes_max: usize,
     /// The longest pause between two reads of a body.
-    pub stall: Duration,
+    pub read_timeout: Duration,
 }
 
 /// Wraps services in [`Receive`].
@@ -65,7 +65,7 @@ pub struct ReceiveLayer {
 impl ReceiveLayer {
     #[must_use]
     pub fn new(limits: ReceiveLimits) -> Self {
-        gauge!(names::BODY_BYTES_MAX).set(limits.memory_bytes_max as f64);
+        gauge!(names::BODY_LIMIT_BYTES).set(limits.memory_bytes_max as f64);
         Self {
             limits,
             memory: BodyMemory::new(limits.memory_bytes_max),
@@ -91,7 +91,7 @@ pub struct Receive<S> {
     settings: ReceiveLayer,
 }
 
-impl<S, In> Service<Request<Unread<In>>> for Receive<S>
+impl<S, In> Service<Request<DrainingBody<In>>> for Receive<S>
 where
     S: Service<Request<Bytes>> + Clone + Send + 'static,
     S::Future: Send,
@@ -107,7 +107,7 @@ where
         self.inner.poll_ready(context).map_err(Into::into)
     }
 
-    fn call(&mut self, request: Request<Unread<In>>) -> Self::Future {
+    fn call(&mut self, request: Request<DrainingBody<In>>) -> Self::Future {
         // The instance that was polled for readiness handles the request; the clone takes its place.
         let clone = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, clone);
@@ -125,12 +125,12 @@ where
             if head.headers.contains_key(CONTENT_ENCODING) {
                 head.extensions.insert(settings.memory.clone());
             }
-            let mut intake = Intake::new(settings, body_bytes_max);
-            let received = match intake.take(&mut body).await {
-                Ok(received) => intake.held.keep(received),
+            let mut reader = BodyReader::new(settings, body_bytes_max);
+            let received = match reader.read_all(&mut body).await {
+                Ok(received) => reader.reservation.attach_to(received),
                 Err(error) => {
-                    if matches!(error, ReceiveError::Slow | ReceiveError::Broken(_)) {
-                        body.give_up();
+                    if matches!(error, ReceiveError::Timeout | ReceiveError::ReadFailed(_)) {
+                        body.abandon();
                     }
                     return Err(error.into());
                 }
@@ -144,9 +144,9 @@ where
 /// The memory budget shared by the bodies of all requests. It is a request extension, so that decompressed bodies can
 /// be counted, too.
 #[derive(Clone)]
-pub struct BodyMemory(Arc<Memory>);
+pub struct BodyMemory(Arc<BodyMemoryPool>);
 
-struct Memory {
+struct BodyMemoryPool {
     /// In units of [`UNIT_BYTES`].
     free: Arc<Semaphore>,
     used: Gauge,
@@ -155,7 +155,7 @@ struct Memory {
 impl BodyMemory {
     fn new(bytes_max: usize) -> Self {
         let units = (bytes_max / UNIT_BYTES).min(Semaphore::MAX_PERMITS);
-        Self(Arc::new(Memory {
+        Self(Arc::new(BodyMemoryPool {
             free: Arc::new(Semaphore::new(units)),
             used: gauge!(names::BODY_BYTES),
         }))
@@ -163,8 +163,8 @@ impl BodyMemory {
 
     /// An empty reservation, which can grow.
     #[must_use]
-    pub fn nothing(&self) -> HeldMemory {
-        HeldMemory {
+    pub fn empty_reservation(&self) -> BodyReservation {
+        BodyReservation {
             memory: self.clone(),
             permit: None,
         }
@@ -172,12 +172,12 @@ impl BodyMemory {
 }
 
 /// The memory reserved for a body, which the gauge of all bodies includes.
-pub struct HeldMemory {
+pub struct BodyReservation {
     memory: BodyMemory,
     permit: Option<OwnedSemaphorePermit>,
 }
 
-impl HeldMemory {
+impl BodyReservation {
     fn units(&self) -> usize {
         let permit = self.permit.as_ref();
         permit.map_or(0, OwnedSemaphorePermit::num_permits)
@@ -186,44 +186,47 @@ impl HeldMemory {
     /// Grows the reservation to `bytes` in total.
     ///
     /// # Errors
-    /// When the memory limit is reached ([`ReceiveError::NoRoom`]).
+    /// When the memory limit is reached ([`ReceiveError::MemoryLimit`]).
     pub fn grow(&mut self, bytes: usize) -> Result<(), ReceiveError> {
-        let more = bytes.div_ceil(UNIT_BYTES).saturating_sub(self.units());
-        if more == 0 {
+        let extra_units = bytes.div_ceil(UNIT_BYTES).saturating_sub(self.units());
+        if extra_units == 0 {
             return Ok(());
         }
-        let permits = u32::try_from(more).unwrap_or(u32::MAX);
-        let taken = self.memory.0.free.clone().try_acquire_many_owned(permits);
-        let taken = taken.map_err(|_| ReceiveError::NoRoom)?;
+        let permits = u32::try_from(extra_units).unwrap_or(u32::MAX);
+        let acquired = self.memory.0.free.clone().try_acquire_many_owned(permits);
+        let acquired = acquired.map_err(|_| ReceiveError::MemoryLimit)?;
         let used = &self.memory.0.used;
-        used.increment((more * UNIT_BYTES) as f64);
+        used.increment((extra_units * UNIT_BYTES) as f64);
         match &mut self.permit {
-            Some(permit) => permit.merge(taken),
-            None => self.permit = Some(taken),
+            Some(permit) => permit.merge(acquired),
+            None => self.permit = Some(acquired),
         }
         Ok(())
     }
 
     /// Ties the reservation to `bytes`; it is released when the last reader drops them.
     #[must_use]
-    pub fn keep(self, bytes: Bytes) -> Bytes {
-        struct Counted {
+    pub fn attach_to(self, bytes: Bytes) -> Bytes {
+        struct ReservedBytes {
             bytes: Bytes,
-            _held: HeldMemory,
+            _reservation: BodyReservation,
         }
-        impl AsRef<[u8]> for Counted {
+        impl AsRef<[u8]> for ReservedBytes {
             fn as_ref(&self) -> &[u8] {
                 &self.bytes
             }
         }
         match self.permit {
-            Some(_) => Bytes::from_owner(Counted { bytes, _held: self }),
+            Some(_) => Bytes::from_owner(ReservedBytes {
+                bytes,
+                _reservation: self,
+            }),
             None => bytes,
         }
     }
 }
 
-impl Drop for HeldMemory {
+impl Drop for BodyReservation {
     fn drop(&mut self) {
         let bytes = self.units() * UNIT_BYTES;
         self.memory.0.used.decrement(bytes as f64);
@@ -231,25 +234,25 @@ impl Drop for HeldMemory {
 }
 
 /// The state of a body while it is read.
-struct Intake {
+struct BodyReader {
     body_bytes_max: usize,
-    pace: MinimumRate,
+    minimum_rate: MinimumRate,
     bytes: usize,
     /// The memory reserved so far.
-    held: HeldMemory,
+    reservation: BodyReservation,
 }
 
-impl Intake {
+impl BodyReader {
     fn new(settings: ReceiveLayer, body_bytes_max: usize) -> Self {
         Self {
-            pace: MinimumRate::new(settings.limits.stall),
-            held: settings.memory.nothing(),
+            minimum_rate: MinimumRate::new(settings.limits.read_timeout),
+            reservation: settings.memory.empty_reservation(),
             body_bytes_max,
             bytes: 0,
         }
     }
 
-    async fn take<B>(&mut self, body: &mut B) -> Result<Bytes, ReceiveError>
+    async fn read_all<B>(&mut self, body: &mut B) -> Result<Bytes, ReceiveError>
     where
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
@@ -260,45 +263,49 @@ impl Intake {
             return Err(ReceiveError::TooLarge);
         }
         let mut first = Bytes::new();
-        let mut rest = BytesMut::new();
-        while let Some(data) = self.next(body).await? {
+        let mut buffer = BytesMut::new();
+        while let Some(data) = self.next_chunk(body).await? {
             if self.bytes > limit {
                 return Err(ReceiveError::TooLarge);
             }
-            self.held.grow(self.bytes)?;
-            if first.is_empty() && rest.is_empty() {
+            self.reservation.grow(self.bytes)?;
+            if first.is_empty() && buffer.is_empty() {
                 first = data;
                 continue;
             }
-            if rest.is_empty() {
+            if buffer.is_empty() {
                 // Most bodies arrive in one piece and are never copied.
-                rest.reserve(expected.min(ROOM_BYTES_MAX).max(first.len() + data.len()));
-                rest.extend_from_slice(&first);
+                buffer.reserve(
+                    expected
+                        .min(PREALLOCATED_BYTES_MAX)
+                        .max(first.len() + data.len()),
+                );
+                buffer.extend_from_slice(&first);
                 first = Bytes::new();
             }
-            rest.extend_from_slice(&data);
+            buffer.extend_from_slice(&data);
         }
-        let whole = if rest.is_empty() {
+        let complete_body = if buffer.is_empty() {
             first
         } else {
-            rest.freeze()
+            buffer.freeze()
         };
-        Ok(whole)
+        Ok(complete_body)
     }
 
     /// Reads the next bytes within their deadline.
-    async fn next<B>(&mut self, body: &mut B) -> Result<Option<Bytes>, ReceiveError>
+    async fn next_chunk<B>(&mut self, body: &mut B) -> Result<Option<Bytes>, ReceiveError>
     where
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
         loop {
-            let deadline = self.pace.deadline(self.bytes);
+            let deadline = self.minimum_rate.deadline(self.bytes);
             let frame = tokio::time::timeout_at(deadline, body.frame()).await;
-            let Some(frame) = frame.map_err(|_| ReceiveError::Slow)? else {
+            let Some(frame) = frame.map_err(|_| ReceiveError::Timeout)? else {
                 return Ok(None);
             };
-            let frame = frame.map_err(|error| ReceiveError::Broken(error.to_string()))?;
+            let frame = frame.map_err(|error| ReceiveError::ReadFailed(error.to_string()))?;
             // Trailers are ignored.
             if let Ok(data) = frame.into_data()
                 && !data.is_empty()
@@ -319,19 +326,19 @@ mod tests {
     use std::convert::Infallible;
 
     /// A body in chunks, which then either ends or stays pending.
-    struct Pieces {
-        pieces: VecDeque<&'static str>,
+    struct ChunkedBody {
+        chunks: VecDeque<&'static str>,
         ends: bool,
     }
 
-    fn pieces(pieces: Vec<&'static str>, ends: bool) -> Pieces {
-        Pieces {
-            pieces: pieces.into(),
+    fn chunked_body(chunks: Vec<&'static str>, ends: bool) -> ChunkedBody {
+        ChunkedBody {
+            chunks: chunks.into(),
             ends,
         }
     }
 
-    impl Body for Pieces {
+    impl Body for ChunkedBody {
         type Data = Bytes;
         type Error = Infallible;
 
@@ -339,8 +346,8 @@ mod tests {
             mut self: Pin<&mut Self>,
             _context: &mut Context<'_>,
         ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-            match self.pieces.pop_front() {
-                Some(piece) => Poll::Ready(Some(Ok(Frame::data(Bytes::from(piece))))),
+            match self.chunks.pop_front() {
+                Some(chunk) => Poll::Ready(Some(Ok(Frame::data(Bytes::from(chunk))))),
                 None if self.ends => Poll::Ready(None),
                 None => Poll::Pending,
             }
@@ -352,44 +359,46 @@ mod tests {
             body_bytes_max,
             peer_body_bytes_max: body_bytes_max,
             memory_bytes_max,
-            stall: Duration::from_millis(1),
+            read_timeout: Duration::from_millis(1),
         }
     }
 
-    async fn received(
+    async fn receive_body(
         layer: &ReceiveLayer,
         body: impl Body<Data = Bytes, Error = Infallible> + Unpin + Send + 'static,
     ) -> Result<Bytes, ReceiveError> {
         let inner = tower::service_fn(|request: Request<Bytes>| async move {
             Ok::<_, Infallible>(request.into_body())
         });
-        let request = Request::new(Unread::new(body, layer.limits));
-        let answer = layer.layer(inner).call(request).await;
-        answer.map_err(|error| *error.downcast::<ReceiveError>().unwrap())
+        let request = Request::new(DrainingBody::new(body, layer.limits));
+        let result = layer.layer(inner).call(request).await;
+        result.map_err(|error| *error.downcast::<ReceiveError>().unwrap())
     }
 
     #[tokio::test]
-    async fn bodies_come_whole_and_give_back_their_memory() {
+    async fn bodies_are_reassembled_and_release_memory() {
         let layer = ReceiveLayer::new(limits(5, UNIT_BYTES));
-        let one = received(&layer, pieces(vec!["abc"], true)).await.unwrap();
-        assert_eq!(one, "abc");
-        let other = received(&layer, pieces(vec!["a"], true)).await;
-        assert_eq!(other, Err(ReceiveError::NoRoom));
-        drop(one);
-        let two = received(&layer, pieces(vec!["abc", "", "de"], true)).await;
-        assert_eq!(two.unwrap(), "abcde");
-        let none = received(&layer, Full::default()).await;
-        assert_eq!(none.unwrap(), "");
+        let first = receive_body(&layer, chunked_body(vec!["abc"], true))
+            .await
+            .unwrap();
+        assert_eq!(first, "abc");
+        let rejected = receive_body(&layer, chunked_body(vec!["a"], true)).await;
+        assert_eq!(rejected, Err(ReceiveError::MemoryLimit));
+        drop(first);
+        let second = receive_body(&layer, chunked_body(vec!["abc", "", "de"], true)).await;
+        assert_eq!(second.unwrap(), "abcde");
+        let empty = receive_body(&layer, Full::default()).await;
+        assert_eq!(empty.unwrap(), "");
     }
 
     #[tokio::test]
-    async fn too_large_and_too_slow_are_told_apart() {
+    async fn oversized_and_slow_bodies_get_distinct_errors() {
         let layer = ReceiveLayer::new(limits(4, 1 << 20));
-        let large = received(&layer, pieces(vec!["abc", "de"], true)).await;
+        let large = receive_body(&layer, chunked_body(vec!["abc", "de"], true)).await;
         assert_eq!(large, Err(ReceiveError::TooLarge));
-        let declared = received(&layer, Full::new(Bytes::from("abcde"))).await;
+        let declared = receive_body(&layer, Full::new(Bytes::from("abcde"))).await;
         assert_eq!(declared, Err(ReceiveError::TooLarge));
-        let slow = received(&layer, pieces(vec!["abc"], false)).await;
-        assert_eq!(slow, Err(ReceiveError::Slow));
+        let slow = receive_body(&layer, chunked_body(vec!["abc"], false)).await;
+        assert_eq!(slow, Err(ReceiveError::Timeout));
     }
 }

@@ -32,13 +32,13 @@ pub struct ShedLimits {
 }
 
 #[derive(Debug)]
-struct Places {
+struct ConcurrencyLimiter {
     running: Arc<Semaphore>,
     waiting: Arc<Semaphore>,
     wait: Duration,
 }
 
-impl Places {
+impl ConcurrencyLimiter {
     fn new(limits: ShedLimits) -> Self {
         Self {
             running: Arc::new(Semaphore::new(limits.running_max)),
@@ -47,28 +47,28 @@ impl Places {
         }
     }
 
-    async fn enter(&self) -> Result<OwnedSemaphorePermit, Overloaded> {
-        if let Ok(place) = self.running.clone().try_acquire_owned() {
-            return Ok(place);
+    async fn acquire(&self) -> Result<OwnedSemaphorePermit, Overloaded> {
+        if let Ok(permit) = self.running.clone().try_acquire_owned() {
+            return Ok(permit);
         }
         let _waiting = self.waiting.try_acquire().map_err(|_| Overloaded)?;
-        let _counted = Counted::one();
-        let place = tokio::time::timeout(self.wait, self.running.clone().acquire_owned()).await;
-        place.map_err(|_| Overloaded)?.map_err(|_| Overloaded)
+        let _gauge_guard = WaitingGaugeGuard::new();
+        let permit = tokio::time::timeout(self.wait, self.running.clone().acquire_owned()).await;
+        permit.map_err(|_| Overloaded)?.map_err(|_| Overloaded)
     }
 }
 
 /// Counts one waiting request in the gauge.
-struct Counted;
+struct WaitingGaugeGuard;
 
-impl Counted {
-    fn one() -> Self {
+impl WaitingGaugeGuard {
+    fn new() -> Self {
         gauge!(names::HTTP_WAITING).increment(1.0);
         Self
     }
 }
 
-impl Drop for Counted {
+impl Drop for WaitingGaugeGuard {
     fn drop(&mut self) {
         gauge!(names::HTTP_WAITING).decrement(1.0);
     }
@@ -78,17 +78,17 @@ impl Drop for Counted {
 #[derive(Clone)]
 pub struct ShedLayer {
     classify: Classify,
-    places: Arc<PerClass<Places>>,
+    limiters: Arc<PerClass<ConcurrencyLimiter>>,
 }
 
 impl ShedLayer {
     /// Applies the same limits to each class that has limits.
     #[must_use]
     pub fn new(limits: ShedLimits, classify: Classify) -> Self {
-        gauge!(names::HTTP_RUNNING_MAX).set(limits.running_max as f64);
+        gauge!(names::HTTP_REQUESTS_LIMIT).set(limits.running_max as f64);
         Self {
             classify,
-            places: Arc::new(PerClass::new(|| Places::new(limits))),
+            limiters: Arc::new(PerClass::new(|| ConcurrencyLimiter::new(limits))),
         }
     }
 }
@@ -131,12 +131,12 @@ where
         // A clone that was not polled for readiness yet; `oneshot` does so after the request was admitted.
         let inner = self.inner.clone();
         let class = (self.limits.classify)(request.uri().path(), request.headers());
-        let places = self.limits.places.clone();
+        let limiters = self.limits.limiters.clone();
         Box::pin(async move {
-            let Some(places) = places.of(class) else {
+            let Some(limiter) = limiters.get(class) else {
                 return inner.oneshot(request).await.map_err(Into::into);
             };
-            let _place = places.enter().await?;
+            let _permit = limiter.acquire().await?;
             inner.oneshot(request).await.map_err(Into::into)
         })
     }
@@ -145,18 +145,18 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::layers::Class;
+    use crate::layers::RequestClass;
     use std::convert::Infallible;
     use tokio::sync::mpsc;
 
     const CLASSIFY: Classify = |path, _| match path {
-        "/ping" => Class::Probe,
-        "/write" => Class::Write,
-        _ => Class::Other,
+        "/ping" => RequestClass::Probe,
+        "/write" => RequestClass::Write,
+        _ => RequestClass::Other,
     };
 
     /// A service whose requests run until the test releases them one by one.
-    fn gated() -> (
+    fn gated_service() -> (
         mpsc::UnboundedReceiver<String>,
         Arc<Semaphore>,
         impl Service<Request<()>, Response = (), Error = Infallible, Future: Send>
@@ -164,20 +164,20 @@ mod tests {
         + Send
         + 'static,
     ) {
-        let (began, seen) = mpsc::unbounded_channel();
+        let (started_sender, started) = mpsc::unbounded_channel();
         let gate = Arc::new(Semaphore::new(0));
-        let own = gate.clone();
+        let service_gate = gate.clone();
         let service = tower::service_fn(move |request: Request<()>| {
-            let _open = began.send(request.uri().path().to_string());
-            let gate = own.clone();
+            let _sent = started_sender.send(request.uri().path().to_string());
+            let gate = service_gate.clone();
             async move {
-                if let Ok(pass) = gate.acquire().await {
-                    pass.forget();
+                if let Ok(permit) = gate.acquire().await {
+                    permit.forget();
                 }
                 Ok::<_, Infallible>(())
             }
         });
-        (seen, gate, service)
+        (started, gate, service)
     }
 
     fn request(path: &str) -> Request<()> {
@@ -193,39 +193,39 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_runs_one_waits_and_the_next_is_refused() {
-        let (mut seen, gate, inner) = gated();
+    async fn request_beyond_running_and_waiting_limits_is_rejected() {
+        let (mut started, gate, inner) = gated_service();
         let mut service = ShedLayer::new(limits(Duration::from_secs(60)), CLASSIFY).layer(inner);
         let first = tokio::spawn(service.call(request("/write")));
-        assert_eq!(seen.recv().await.unwrap(), "/write");
+        assert_eq!(started.recv().await.unwrap(), "/write");
         let mut second = std::pin::pin!(service.call(request("/write")));
-        assert!(futures_poll(second.as_mut()).await.is_none());
+        assert!(poll_once(second.as_mut()).await.is_none());
         let third = service.call(request("/write")).await.unwrap_err();
         assert!(third.is::<Overloaded>());
-        assert!(seen.try_recv().is_err());
+        assert!(started.try_recv().is_err());
         gate.add_permits(2);
         first.await.unwrap().unwrap();
         second.await.unwrap();
     }
 
     #[tokio::test]
-    async fn a_wait_has_an_end() {
-        let (mut seen, _gate, inner) = gated();
+    async fn queued_request_times_out() {
+        let (mut started, _gate, inner) = gated_service();
         let mut service = ShedLayer::new(limits(Duration::from_millis(1)), CLASSIFY).layer(inner);
         let _first = tokio::spawn(service.call(request("/query")));
-        seen.recv().await.unwrap();
+        started.recv().await.unwrap();
         let second = service.call(request("/query")).await.unwrap_err();
         assert!(second.is::<Overloaded>());
     }
 
     #[tokio::test]
-    async fn queries_leave_room_for_writes_and_probes_always_pass() {
-        let (mut seen, gate, inner) = gated();
+    async fn classes_have_separate_limits_and_probes_are_exempt() {
+        let (mut started, gate, inner) = gated_service();
         let mut service = ShedLayer::new(limits(Duration::ZERO), CLASSIFY).layer(inner);
         let mut running = Vec::new();
         for path in ["/query", "/write", "/ping", "/ping", "/ping"] {
             running.push(tokio::spawn(service.call(request(path))));
-            assert_eq!(seen.recv().await.unwrap(), path);
+            assert_eq!(started.recv().await.unwrap(), path);
         }
         assert!(service.call(request("/write")).await.is_err());
         gate.add_permits(running.len());
@@ -235,34 +235,34 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_that_is_given_up_frees_its_place() {
-        let (mut seen, gate, inner) = gated();
+    async fn cancelled_request_releases_permit() {
+        let (mut started, gate, inner) = gated_service();
         let mut service = ShedLayer::new(limits(Duration::ZERO), CLASSIFY).layer(inner);
         let mut first = std::pin::pin!(service.call(request("/write")));
-        assert!(futures_poll(first.as_mut()).await.is_none());
-        seen.recv().await.unwrap();
+        assert!(poll_once(first.as_mut()).await.is_none());
+        started.recv().await.unwrap();
         first.set(Box::pin(async { Err(Overloaded.into()) }));
         gate.add_permits(1);
         service.call(request("/write")).await.unwrap();
     }
 
     #[tokio::test]
-    async fn the_service_inside_is_called_only_when_it_is_ready() {
+    async fn inner_service_is_called_only_when_ready() {
         /// Fails if it is called before `poll_ready` returned ready.
         #[derive(Clone)]
-        struct Strict {
-            asked: usize,
+        struct StrictService {
+            poll_count: usize,
             ready: bool,
         }
 
-        impl Service<Request<()>> for Strict {
+        impl Service<Request<()>> for StrictService {
             type Response = ();
             type Error = BoxError;
             type Future = std::future::Ready<Result<(), BoxError>>;
 
             fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
-                self.asked += 1;
-                if self.asked < 3 {
+                self.poll_count += 1;
+                if self.poll_count < 3 {
                     context.waker().wake_by_ref();
                     return Poll::Pending;
                 }
@@ -276,8 +276,8 @@ mod tests {
             }
         }
 
-        let inner = Strict {
-            asked: 0,
+        let inner = StrictService {
+            poll_count: 0,
             ready: false,
         };
         let mut service = ShedLayer::new(limits(Duration::ZERO), CLASSIFY).layer(inner);
@@ -287,7 +287,7 @@ mod tests {
     }
 
     /// Polls a future once and returns its output if it is ready.
-    async fn futures_poll<F: Future>(mut future: Pin<&mut F>) -> Option<F::Output> {
+    async fn poll_once<F: Future>(mut future: Pin<&mut F>) -> Option<F::Output> {
         std::future::poll_fn(|context| {
             Poll::Ready(match future.as_mut().poll(context) {
                 Poll::Ready(output) => Some(output),

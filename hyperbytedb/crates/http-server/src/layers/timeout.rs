@@ -10,8 +10,8 @@ use hyper::Request;
 use tower::{BoxError, Layer, Service};
 use tracing::Instrument;
 
-use super::{Class, Classify};
-use crate::detach::Outlive;
+use super::{Classify, RequestClass};
+use crate::detach::DetachOnDrop;
 
 /// The response took too long; the write may still succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -71,21 +71,21 @@ where
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let class = (self.settings.classify)(request.uri().path(), request.headers());
-        let answer = self.inner.call(request);
-        let answer = async move { answer.await.map_err(Into::into) };
+        let response = self.inner.call(request);
+        let response = async move { response.await.map_err(Into::into) };
         match (self.settings.limit, class) {
-            (Some(limit), Class::Write) => {
-                let answer = Outlive::new(answer.in_current_span());
+            (Some(limit), RequestClass::Write) => {
+                let response = DetachOnDrop::new(response.in_current_span());
                 Box::pin(async move {
-                    match tokio::time::timeout(limit, answer).await {
-                        Ok(answer) => answer,
+                    match tokio::time::timeout(limit, response).await {
+                        Ok(response) => response,
                         Err(_elapsed) => Err(OutcomeUnknown(limit).into()),
                     }
                 })
             }
             // The sender has a timeout of its own. A write that has begun continues after it.
-            (_, Class::Peer) => Box::pin(Outlive::new(answer.in_current_span())),
-            _ => Box::pin(answer),
+            (_, RequestClass::Peer) => Box::pin(DetachOnDrop::new(response.in_current_span())),
+            _ => Box::pin(response),
         }
     }
 }
@@ -98,8 +98,8 @@ mod tests {
     use tokio::sync::{Notify, oneshot};
 
     const CLASSIFY: Classify = |path, _| match path {
-        "/write" => Class::Write,
-        _ => Class::Other,
+        "/write" => RequestClass::Write,
+        _ => RequestClass::Other,
     };
 
     fn request(path: &str) -> Request<()> {
@@ -108,7 +108,7 @@ mod tests {
 
     /// A service that responds once the gate is notified, and reports when it has completed.
     #[allow(clippy::type_complexity)]
-    fn gated(
+    fn gated_service(
         limit: Duration,
     ) -> (
         Timeout<impl Service<Request<()>, Response = (), Error = Infallible, Future: Send> + Clone>,
@@ -116,7 +116,7 @@ mod tests {
         oneshot::Receiver<()>,
     ) {
         let gate = Arc::new(Notify::new());
-        let (done, ended) = oneshot::channel();
+        let (done, finished) = oneshot::channel();
         let done = Arc::new(parking_lot::Mutex::new(Some(done)));
         let inner = {
             let gate = gate.clone();
@@ -125,38 +125,38 @@ mod tests {
                 async move {
                     gate.notified().await;
                     if let Some(done) = done.lock().take() {
-                        let _heard = done.send(());
+                        let _sent = done.send(());
                     }
                     Ok::<_, Infallible>(())
                 }
             })
         };
         let service = TimeoutLayer::new(Some(limit), CLASSIFY).layer(inner);
-        (service, gate, ended)
+        (service, gate, finished)
     }
 
     #[tokio::test]
-    async fn a_slow_write_is_answered_and_still_ends() {
-        let (mut service, gate, ended) = gated(Duration::from_millis(1));
-        let refused = service.call(request("/write")).await.unwrap_err();
-        assert!(refused.to_string().contains("outcome is unknown"));
+    async fn timed_out_write_still_completes() {
+        let (mut service, gate, finished) = gated_service(Duration::from_millis(1));
+        let error = service.call(request("/write")).await.unwrap_err();
+        assert!(error.to_string().contains("outcome is unknown"));
         gate.notify_one();
-        ended.await.unwrap();
+        finished.await.unwrap();
     }
 
     #[tokio::test]
-    async fn a_write_whose_client_goes_ends_as_well() {
-        let (mut service, gate, ended) = gated(Duration::from_secs(60));
-        let mut answer = service.call(request("/write"));
-        let polled = polled_once(answer.as_mut()).await;
+    async fn write_completes_after_client_disconnects() {
+        let (mut service, gate, finished) = gated_service(Duration::from_secs(60));
+        let mut response = service.call(request("/write"));
+        let polled = poll_once(response.as_mut()).await;
         assert!(polled.is_none());
-        drop(answer);
+        drop(response);
         gate.notify_one();
-        ended.await.unwrap();
+        finished.await.unwrap();
     }
 
     /// Polls a future once.
-    async fn polled_once<F: Future + ?Sized>(mut future: Pin<&mut F>) -> Option<F::Output> {
+    async fn poll_once<F: Future + ?Sized>(mut future: Pin<&mut F>) -> Option<F::Output> {
         std::future::poll_fn(|context| {
             Poll::Ready(match future.as_mut().poll(context) {
                 Poll::Ready(output) => Some(output),
@@ -167,20 +167,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn others_are_cancelled_with_their_client_and_have_no_limit() {
-        let (kept, gone) = oneshot::channel::<()>();
-        let kept = Arc::new(parking_lot::Mutex::new(Some(kept)));
+    async fn dropped_query_is_cancelled() {
+        let (sender, receiver) = oneshot::channel::<()>();
+        let sender = Arc::new(parking_lot::Mutex::new(Some(sender)));
         let inner = tower::service_fn(move |_request: Request<()>| {
-            let kept = kept.lock().take();
+            let sender = sender.lock().take();
             async move {
                 std::future::pending::<()>().await;
-                drop(kept);
+                drop(sender);
                 Ok::<_, Infallible>(())
             }
         });
         let mut service = TimeoutLayer::new(Some(Duration::ZERO), CLASSIFY).layer(inner);
-        let answer = service.call(request("/query"));
-        drop(answer);
-        assert!(gone.await.is_err());
+        let response = service.call(request("/query"));
+        drop(response);
+        assert!(receiver.await.is_err());
     }
 }

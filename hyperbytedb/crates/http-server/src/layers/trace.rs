@@ -14,7 +14,7 @@ use tower::{Layer, Service};
 use tracing::instrument::Instrumented;
 use tracing::{Instrument, Span};
 
-use super::{Finish, Finished, RequestId};
+use super::{FinishFuture, FinishResponse, RequestId};
 
 /// Wraps services in [`Trace`].
 #[derive(Debug, Clone, Copy)]
@@ -40,14 +40,14 @@ where
 {
     type Response = Response<Out>;
     type Error = S::Error;
-    type Future = Instrumented<Finished<S::Future, Log>>;
+    type Future = Instrumented<FinishFuture<S::Future, RequestLog>>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.inner.poll_ready(context)
     }
 
     fn call(&mut self, request: Request<In>) -> Self::Future {
-        let log = Log {
+        let log = RequestLog {
             id: request.extensions().get().cloned(),
             method: request.method().clone(),
             uri: request.uri().clone(),
@@ -60,30 +60,30 @@ where
             path = log.uri.path(),
             status = tracing::field::Empty,
         );
-        Finished::new(self.inner.call(request), log).instrument(span)
+        FinishFuture::new(self.inner.call(request), log).instrument(span)
     }
 }
 
 /// Logs a response.
 #[derive(Debug)]
-pub struct Log {
+pub struct RequestLog {
     id: Option<RequestId>,
     method: Method,
     uri: Uri,
     started: Instant,
 }
 
-impl Log {
+impl RequestLog {
     fn id(&self) -> Option<&str> {
         self.id.as_ref().map(|id| &*id.0)
     }
 }
 
-impl<Out, E> Finish<Result<Response<Out>, E>> for Log {
+impl<Out, E> FinishResponse<Result<Response<Out>, E>> for RequestLog {
     type Output = Result<Response<Out>, E>;
 
-    fn finish(self, answered: Self::Output) -> Self::Output {
-        let response = answered?;
+    fn finish(self, result: Self::Output) -> Self::Output {
+        let response = result?;
         let status = response.status().as_u16();
         let milliseconds = self.started.elapsed().as_secs_f64() * 1e3;
         if response.status().is_server_error() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ::metrics::gauge;
 use bytes::Bytes;
-use certificates::{ServerFiles, TlsError};
+use certificates::{ServerTlsFiles, TlsError};
 use hyper::body::{Body, Incoming};
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -19,11 +19,11 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tower::{BoxError, Service};
 
-use super::activity::Limits;
-use super::connection::Serving;
-use super::connection_limit::{ConnectionLimit, Permit};
-use super::heads::{HeadLimits, TARGET_BYTES_MAX};
+use super::activity::ConnectionTimeouts;
+use super::connection::ConnectionHandler;
+use super::connection_limit::{ConnectionLimit, ConnectionPermit};
 use super::metrics;
+use super::request_head::{HeadLimits, TARGET_BYTES_MAX};
 use super::tls::{self, SharedTls};
 use super::unix::UnixSocket;
 use crate::layers::PeerCertificate;
@@ -40,7 +40,7 @@ const HEADERS_MAX: usize = 100;
 /// The first byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// The response to plain HTTP on a TLS port. It is not JSON, because agents drop a batch when they get a JSON error.
-const PLAIN_REFUSED: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: 62\r\nconnection: close\r\n\r\nthis port speaks HTTPS; the request was plain HTTP: use https\n";
+const PLAIN_HTTP_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: 62\r\nconnection: close\r\n\r\nthis port speaks HTTPS; the request was plain HTTP: use https\n";
 
 /// The sources of connections.
 pub struct Listeners {
@@ -51,14 +51,14 @@ pub struct Listeners {
 
 /// The settings of the accept loop.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct ServerSettings {
     /// The maximum number of connections.
     pub connections_max: usize,
     /// The largest head of a request in bytes.
     pub head_bytes_max: usize,
-    pub limits: Limits,
+    pub limits: ConnectionTimeouts,
     /// Accept only HTTPS on the TCP listener.
-    pub tls: Option<ServerFiles>,
+    pub tls: Option<ServerTlsFiles>,
 }
 
 /// Listens on a port; 0 picks a free one.
@@ -88,19 +88,19 @@ pub struct Server {
     listeners: Listeners,
     tls: Option<SharedTls>,
     limit: Arc<ConnectionLimit>,
-    serving: Serving,
+    handler: ConnectionHandler,
     stop: watch::Sender<bool>,
 }
 
 /// A server that accepts no more connections.
-pub struct Draining {
+pub struct DrainingServer {
     limit: Arc<ConnectionLimit>,
 }
 
-impl Draining {
+impl DrainingServer {
     /// Waits until the last connection has closed.
     pub async fn finished(self) {
-        self.limit.emptied().await;
+        self.limit.wait_until_empty().await;
     }
 }
 
@@ -109,17 +109,17 @@ impl Server {
     ///
     /// # Errors
     /// When a file cannot be used; the error contains its path.
-    pub fn new(listeners: Listeners, settings: &Settings) -> Result<Self, ServerError> {
+    pub fn new(listeners: Listeners, settings: &ServerSettings) -> Result<Self, ServerError> {
         let tls = settings.tls.clone().map(tls::load).transpose()?;
         let (stop, stopping) = watch::channel(false);
         Ok(Self {
             listeners,
             tls,
             limit: ConnectionLimit::new(settings.connections_max),
-            serving: Serving {
-                protocol: protocol(settings.head_bytes_max),
+            handler: ConnectionHandler {
+                protocol: protocol_builder(settings.head_bytes_max),
                 limits: settings.limits,
-                heads: HeadLimits {
+                head_limits: HeadLimits {
                     bytes: settings.head_bytes_max,
                     headers: HEADERS_MAX,
                 },
@@ -132,8 +132,8 @@ impl Server {
     /// The URL of the listener.
     #[must_use]
     pub fn url(&self) -> String {
-        let unknown = SocketAddr::from(([0, 0, 0, 0], 0));
-        let address = self.listeners.tcp.local_addr().unwrap_or(unknown);
+        let unspecified = SocketAddr::from(([0, 0, 0, 0], 0));
+        let address = self.listeners.tcp.local_addr().unwrap_or(unspecified);
         match self.tls {
             Some(_) => format!("https://{address}"),
             None => format!("http://{address}"),
@@ -141,7 +141,7 @@ impl Server {
     }
 
     /// Accepts connections until `stop` completes. Open connections then finish their running requests.
-    pub async fn run<S, B>(self, service: S, stop: impl Future<Output = ()>) -> Draining
+    pub async fn run<S, B>(self, service: S, stop: impl Future<Output = ()>) -> DrainingServer
     where
         S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
         S::Future: Send + 'static,
@@ -150,39 +150,39 @@ impl Server {
         B::Error: Into<BoxError>,
     {
         gauge!(metrics::CONNECTIONS_MAX).set(self.limit.connections_max() as f64);
-        let reloading = tokio::spawn(tls::watch(self.tls.clone()));
+        let reload_task = tokio::spawn(tls::watch(self.tls.clone()));
         let mut stop = std::pin::pin!(stop);
         loop {
             let permit = tokio::select! {
-                permit = self.limit.permit() => permit,
+                permit = self.limit.acquire() => permit,
                 () = &mut stop => break,
             };
             let accepted = tokio::select! {
                 accepted = self.listeners.tcp.accept() => accepted.map(|(stream, _peer)| {
-                    tokio::spawn(self.serve_tcp(stream, permit.taken(), service.clone()));
+                    tokio::spawn(self.serve_tcp(stream, permit.activate(), service.clone()));
                 }),
                 accepted = UnixSocket::accept(self.listeners.unix.as_ref()) => accepted.map(|stream| {
-                    tokio::spawn(self.serve_unix(stream, permit.taken(), service.clone()));
+                    tokio::spawn(self.serve_unix(stream, permit.activate(), service.clone()));
                 }),
                 () = &mut stop => break,
             };
             if let Err(error) = accepted {
                 // For instance, when the process has run out of file descriptors.
                 tracing::warn!(%error, "cannot accept connection");
-                self.limit.end_idle();
+                self.limit.close_idle();
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         }
-        reloading.abort();
+        reload_task.abort();
         // Every connection task holds a receiver. Sending fails only if there are no connections.
-        let _nobody = self.stop.send(true);
-        Draining { limit: self.limit }
+        let _sent = self.stop.send(true);
+        DrainingServer { limit: self.limit }
     }
 
     fn serve_unix<S, B>(
         &self,
         stream: UnixStream,
-        permit: Permit,
+        permit: ConnectionPermit,
         service: S,
     ) -> impl Future<Output = ()> + Send + use<S, B>
     where
@@ -192,18 +192,18 @@ impl Server {
         B: Body<Data = Bytes> + Unpin + Send + 'static,
         B::Error: Into<BoxError>,
     {
-        let serving = self.serving.clone();
+        let handler = self.handler.clone();
         async move {
             let activity = permit.activity.clone();
             let stream = Box::new(stream);
-            serving.serve(stream, service, activity, None).await;
+            handler.serve(stream, service, activity, None).await;
         }
     }
 
     fn serve_tcp<S, B>(
         &self,
         stream: TcpStream,
-        permit: Permit,
+        permit: ConnectionPermit,
         service: S,
     ) -> impl Future<Output = ()> + Send + use<S, B>
     where
@@ -213,28 +213,28 @@ impl Server {
         B: Body<Data = Bytes> + Unpin + Send + 'static,
         B::Error: Into<BoxError>,
     {
-        let serving = self.serving.clone();
+        let handler = self.handler.clone();
         let config = self.tls.as_ref().map(|tls| tls.get().config);
         async move {
             let _unsupported = stream.set_nodelay(true);
             let activity = permit.activity.clone();
             let Some(config) = config else {
                 let stream = Box::new(stream);
-                serving.serve(stream, service, activity, None).await;
+                handler.serve(stream, service, activity, None).await;
                 return;
             };
-            let shaken = tokio::select! {
-                shaken = tokio::time::timeout(serving.limits.head, encrypt(stream, config)) => shaken,
-                () = activity.end.notified() => return,
+            let handshake = tokio::select! {
+                handshake = tokio::time::timeout(handler.limits.head, accept_tls(stream, config)) => handshake,
+                () = activity.close_signal.notified() => return,
             };
-            match shaken {
+            match handshake {
                 Ok(Ok(Some(stream))) => {
-                    let certificate = certificate_of(&stream);
+                    let certificate = peer_certificate(&stream);
                     if certificate.is_some() {
                         tracing::debug!("client presented a trusted certificate");
                     }
                     let stream = Box::new(stream);
-                    serving.serve(stream, service, activity, certificate).await;
+                    handler.serve(stream, service, activity, certificate).await;
                 }
                 Ok(Ok(None)) => {}
                 Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
@@ -245,13 +245,13 @@ impl Server {
 }
 
 /// Performs the TLS handshake. Returns `None` if the client speaks plain HTTP, after telling it to use HTTPS.
-async fn encrypt(
+async fn accept_tls(
     mut stream: TcpStream,
     config: Arc<rustls::ServerConfig>,
 ) -> io::Result<Option<TlsStream<TcpStream>>> {
-    let mut first = [0];
-    if stream.peek(&mut first).await? > 0 && first[0] != TLS_HANDSHAKE {
-        stream.write_all(PLAIN_REFUSED).await?;
+    let mut first_byte = [0];
+    if stream.peek(&mut first_byte).await? > 0 && first_byte[0] != TLS_HANDSHAKE {
+        stream.write_all(PLAIN_HTTP_RESPONSE).await?;
         stream.shutdown().await?;
         return Ok(None);
     }
@@ -259,18 +259,18 @@ async fn encrypt(
 }
 
 /// The client's certificate, already verified by rustls.
-fn certificate_of(stream: &TlsStream<TcpStream>) -> Option<PeerCertificate> {
+fn peer_certificate(stream: &TlsStream<TcpStream>) -> Option<PeerCertificate> {
     let (_, session) = stream.get_ref();
-    let shown = session.peer_certificates()?.first()?;
-    Some(PeerCertificate(Arc::from(shown.as_ref())))
+    let certificate = session.peer_certificates()?.first()?;
+    Some(PeerCertificate(Arc::from(certificate.as_ref())))
 }
 
-fn protocol(head_bytes_max: usize) -> auto::Builder<TokioExecutor> {
+fn protocol_builder(head_bytes_max: usize) -> auto::Builder<TokioExecutor> {
     let mut protocol = auto::Builder::new(TokioExecutor::new());
     protocol
         .http1()
         .timer(TokioTimer::new())
-        // `Activity` enforces this timeout, and also covers the first bytes, TLS and HTTP/2.
+        // `ConnectionActivity` enforces this timeout, and also covers the first bytes, TLS and HTTP/2.
         .header_read_timeout(None)
         // The head reader enforces the limit. Percent-encoding can make a head larger than that.
         .max_buf_size(head_bytes_max + TARGET_BYTES_MAX);
@@ -291,8 +291,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_refusal_of_plain_http_is_as_long_as_it_says() {
-        let text = std::str::from_utf8(PLAIN_REFUSED).unwrap();
+    fn plain_http_response_has_correct_content_length() {
+        let text = std::str::from_utf8(PLAIN_HTTP_RESPONSE).unwrap();
         let (head, body) = text.split_once("\r\n\r\n").unwrap();
         assert!(head.contains(&format!("content-length: {}\r\n", body.len())));
     }

@@ -7,18 +7,18 @@ use tokio::sync::Notify;
 
 /// The timeouts of a connection.
 #[derive(Debug, Clone, Copy)]
-pub struct Limits {
+pub struct ConnectionTimeouts {
     /// For the TLS handshake, and for the head of a request from its first to its last byte.
     pub head: Duration,
     /// Without a request.
     pub idle: Duration,
     /// Without the client reading any byte of a response.
-    pub reader: Duration,
+    pub write_stall: Duration,
 }
 
 /// The reason why a connection is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reason {
+pub enum CloseReason {
     /// The head of a request was not completed in time.
     Head,
     Idle,
@@ -28,23 +28,23 @@ pub enum Reason {
 
 /// The result of a timeout check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum TimeoutCheck {
     /// Check again after this time.
     Wait(Duration),
-    End(Reason),
+    Close(CloseReason),
 }
 
 /// Updated by the transport and the requests of a connection. Read by the connection's task, and by the connection
 /// limit when it needs to free a connection.
 #[derive(Debug)]
-pub struct Activity {
-    state: Mutex<State>,
+pub struct ConnectionActivity {
+    state: Mutex<ActivityState>,
     /// Notified to close the connection as soon as no request is running.
-    pub end: Notify,
+    pub close_signal: Notify,
 }
 
 #[derive(Debug)]
-struct State {
+struct ActivityState {
     requests: usize,
     /// The time since which no request has been running.
     idle_since: Instant,
@@ -55,27 +55,27 @@ struct State {
     /// HTTP/2, where incoming bytes do not imply a new request.
     multiplexed: bool,
     /// The connection was asked to close.
-    ending: bool,
+    close_requested: bool,
 }
 
-impl Activity {
+impl ConnectionActivity {
     #[must_use]
     pub fn new(now: Instant) -> Self {
         Self {
-            state: Mutex::new(State {
+            state: Mutex::new(ActivityState {
                 requests: 0,
                 idle_since: now,
                 head_since: None,
                 stalled_since: None,
                 multiplexed: false,
-                ending: false,
+                close_requested: false,
             }),
-            end: Notify::new(),
+            close_signal: Notify::new(),
         }
     }
 
     /// Bytes arrived.
-    pub fn received(&self, now: Instant) {
+    pub fn record_received(&self, now: Instant) {
         let mut state = self.state.lock();
         if state.requests == 0 && !state.multiplexed {
             state.head_since.get_or_insert(now);
@@ -83,9 +83,9 @@ impl Activity {
     }
 
     /// Records whether the transport is blocked on writes.
-    pub fn stalled(&self, stalled: bool, now: Instant) {
+    pub fn set_stalled(&self, set_stalled: bool, now: Instant) {
         let mut state = self.state.lock();
-        if stalled {
+        if set_stalled {
             state.stalled_since.get_or_insert(now);
         } else {
             state.stalled_since = None;
@@ -110,13 +110,13 @@ impl Activity {
     /// The time since which no request has been running, or its head has been incomplete. `None` if a request is
     /// running or the connection was already asked to close.
     #[must_use]
-    pub fn endable_since(&self) -> Option<Instant> {
+    pub fn closable_since(&self) -> Option<Instant> {
         let state = self.state.lock();
         // A client that has begun a request counts as less idle than a silent one.
         let since = state
             .idle_since
             .max(state.head_since.unwrap_or(state.idle_since));
-        (state.requests == 0 && !state.ending).then_some(since)
+        (state.requests == 0 && !state.close_requested).then_some(since)
     }
 
     /// True while a request runs.
@@ -126,34 +126,34 @@ impl Activity {
     }
 
     /// Asks the connection to close.
-    pub fn ask_to_end(&self) {
-        self.state.lock().ending = true;
-        self.end.notify_one();
+    pub fn request_close(&self) {
+        self.state.lock().close_requested = true;
+        self.close_signal.notify_one();
     }
 
     /// Checks the timeouts of the connection.
     #[must_use]
-    pub fn verdict(&self, limits: &Limits, now: Instant) -> Verdict {
+    pub fn check_timeouts(&self, limits: &ConnectionTimeouts, now: Instant) -> TimeoutCheck {
         let state = self.state.lock();
-        let mut wait = limits.head.min(limits.idle).min(limits.reader) / 2;
+        let mut wait = limits.head.min(limits.idle).min(limits.write_stall) / 2;
         let mut deadlines = [None, None, None];
         deadlines[0] = state
             .stalled_since
-            .map(|since| (since + limits.reader, Reason::Reader));
+            .map(|since| (since + limits.write_stall, CloseReason::Reader));
         if state.requests == 0 {
-            deadlines[1] = Some((state.idle_since + limits.idle, Reason::Idle));
+            deadlines[1] = Some((state.idle_since + limits.idle, CloseReason::Idle));
             deadlines[2] = state
                 .head_since
-                .map(|since| (since + limits.head, Reason::Head));
+                .map(|since| (since + limits.head, CloseReason::Head));
         }
         for (deadline, reason) in deadlines.into_iter().flatten() {
-            let left = deadline.saturating_duration_since(now);
-            if left.is_zero() {
-                return Verdict::End(reason);
+            let remaining = deadline.saturating_duration_since(now);
+            if remaining.is_zero() {
+                return TimeoutCheck::Close(reason);
             }
-            wait = wait.min(left);
+            wait = wait.min(remaining);
         }
-        Verdict::Wait(wait)
+        TimeoutCheck::Wait(wait)
     }
 }
 
@@ -161,10 +161,10 @@ impl Activity {
 mod tests {
     use super::*;
 
-    const LIMITS: Limits = Limits {
+    const LIMITS: ConnectionTimeouts = ConnectionTimeouts {
         head: Duration::from_secs(10),
         idle: Duration::from_secs(100),
-        reader: Duration::from_secs(20),
+        write_stall: Duration::from_secs(20),
     };
 
     fn after(start: Instant, seconds: u64) -> Instant {
@@ -172,65 +172,68 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_connection_ends_late_and_a_half_sent_head_soon() {
+    fn idle_and_head_timeouts_apply_separately() {
         let start = Instant::now();
-        let activity = Activity::new(start);
-        let verdict = |seconds| activity.verdict(&LIMITS, after(start, seconds));
-        assert_eq!(verdict(99), Verdict::Wait(Duration::from_secs(1)));
-        assert_eq!(verdict(100), Verdict::End(Reason::Idle));
-        activity.received(after(start, 50));
-        activity.received(after(start, 59));
-        assert_eq!(verdict(59), Verdict::Wait(Duration::from_secs(1)));
-        assert_eq!(verdict(60), Verdict::End(Reason::Head));
+        let activity = ConnectionActivity::new(start);
+        let check_at = |seconds| activity.check_timeouts(&LIMITS, after(start, seconds));
+        assert_eq!(check_at(99), TimeoutCheck::Wait(Duration::from_secs(1)));
+        assert_eq!(check_at(100), TimeoutCheck::Close(CloseReason::Idle));
+        activity.record_received(after(start, 50));
+        activity.record_received(after(start, 59));
+        assert_eq!(check_at(59), TimeoutCheck::Wait(Duration::from_secs(1)));
+        assert_eq!(check_at(60), TimeoutCheck::Close(CloseReason::Head));
         activity.request_began(false);
-        assert!(matches!(verdict(1000), Verdict::Wait(_)));
-        assert_eq!(activity.endable_since(), None);
+        assert!(matches!(check_at(1000), TimeoutCheck::Wait(_)));
+        assert_eq!(activity.closable_since(), None);
         activity.request_ended(after(start, 1000));
-        assert!(matches!(verdict(1099), Verdict::Wait(_)));
-        assert_eq!(verdict(1100), Verdict::End(Reason::Idle));
+        assert!(matches!(check_at(1099), TimeoutCheck::Wait(_)));
+        assert_eq!(check_at(1100), TimeoutCheck::Close(CloseReason::Idle));
     }
 
     #[test]
-    fn bytes_of_http2_are_no_head_and_keep_nothing_open() {
+    fn http2_frames_do_not_start_head_timeout() {
         let start = Instant::now();
-        let activity = Activity::new(start);
+        let activity = ConnectionActivity::new(start);
         activity.request_began(true);
         activity.request_ended(start);
-        activity.received(after(start, 1));
-        let verdict = activity.verdict(&LIMITS, after(start, 99));
-        assert_eq!(verdict, Verdict::Wait(Duration::from_secs(1)));
+        activity.record_received(after(start, 1));
+        let check = activity.check_timeouts(&LIMITS, after(start, 99));
+        assert_eq!(check, TimeoutCheck::Wait(Duration::from_secs(1)));
     }
 
     #[test]
-    fn a_client_that_does_not_read_ends_its_request() {
+    fn stalled_client_times_out() {
         let start = Instant::now();
-        let activity = Activity::new(start);
+        let activity = ConnectionActivity::new(start);
         activity.request_began(false);
-        activity.stalled(true, start);
-        activity.stalled(true, after(start, 19));
-        let at_20 = after(start, 20);
+        activity.set_stalled(true, start);
+        activity.set_stalled(true, after(start, 19));
+        let deadline = after(start, 20);
         assert_eq!(
-            activity.verdict(&LIMITS, at_20),
-            Verdict::End(Reason::Reader)
+            activity.check_timeouts(&LIMITS, deadline),
+            TimeoutCheck::Close(CloseReason::Reader)
         );
-        activity.stalled(false, at_20);
-        assert!(matches!(activity.verdict(&LIMITS, at_20), Verdict::Wait(_)));
+        activity.set_stalled(false, deadline);
+        assert!(matches!(
+            activity.check_timeouts(&LIMITS, deadline),
+            TimeoutCheck::Wait(_)
+        ));
     }
 
     #[test]
-    fn who_has_begun_to_ask_is_less_idle_than_who_is_silent() {
+    fn idle_time_restarts_at_first_byte_of_head() {
         let start = Instant::now();
-        let activity = Activity::new(start);
-        activity.received(after(start, 5));
-        activity.received(after(start, 6));
-        assert_eq!(activity.endable_since(), Some(after(start, 5)));
+        let activity = ConnectionActivity::new(start);
+        activity.record_received(after(start, 5));
+        activity.record_received(after(start, 6));
+        assert_eq!(activity.closable_since(), Some(after(start, 5)));
     }
 
     #[test]
-    fn who_was_asked_to_end_is_not_asked_again() {
-        let activity = Activity::new(Instant::now());
-        assert!(activity.endable_since().is_some());
-        activity.ask_to_end();
-        assert_eq!(activity.endable_since(), None);
+    fn closing_connection_is_not_closable_again() {
+        let activity = ConnectionActivity::new(Instant::now());
+        assert!(activity.closable_since().is_some());
+        activity.request_close();
+        assert_eq!(activity.closable_since(), None);
     }
 }

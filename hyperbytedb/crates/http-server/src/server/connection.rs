@@ -18,12 +18,14 @@ use tokio::sync::watch;
 use tower::util::Oneshot;
 use tower::{BoxError, Service, ServiceExt};
 
-use super::activity::{Activity, Limits, Reason, Verdict};
-use super::heads::{HeadLimits, HeadReader, Note, Notes};
-use crate::layers::{Busy, Finished, Held, Keep, LongQuery, PeerCertificate};
+use super::activity::{CloseReason, ConnectionActivity, ConnectionTimeouts, TimeoutCheck};
+use super::request_head::{AnnotationQueue, HeadLimits, HeadReader, RequestAnnotation};
+use crate::layers::{
+    AttachGuard, BusyGuard, FinishFuture, GuardedBody, LongQuery, PeerCertificate,
+};
 
 /// The time limit for a closing connection to send its remaining output.
-const FAREWELL: Duration = Duration::from_secs(1);
+const CLOSE_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// Any kind of stream. Boxing it means that the large code that serves a connection is compiled only once.
 pub trait Duplex: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -31,22 +33,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Duplex for S {}
 
 /// The settings shared by all connections.
 #[derive(Clone)]
-pub struct Serving {
+pub struct ConnectionHandler {
     pub protocol: auto::Builder<TokioExecutor>,
-    pub limits: Limits,
-    pub heads: HeadLimits,
+    pub limits: ConnectionTimeouts,
+    pub head_limits: HeadLimits,
     /// True once the server is stopping.
     pub stopping: watch::Receiver<bool>,
 }
 
-impl Serving {
+impl ConnectionHandler {
     /// Serves requests until the client disconnects, a timeout expires, or the server stops and the running request is
     /// answered.
     pub async fn serve<S, B>(
         mut self,
         stream: Box<dyn Duplex>,
         service: S,
-        activity: Arc<Activity>,
+        activity: Arc<ConnectionActivity>,
         certificate: Option<PeerCertificate>,
     ) where
         S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
@@ -55,96 +57,111 @@ impl Serving {
         B: Body<Data = Bytes> + Unpin + Send + 'static,
         B::Error: Into<BoxError>,
     {
-        let stream = Watched {
+        let stream = TrackedStream {
             stream,
             activity: activity.clone(),
         };
-        let notes = Arc::<Notes>::default();
-        let stream = HeadReader::new(stream, self.heads, self.limits.head, notes.clone());
-        let service = Attended {
+        let annotations = Arc::<AnnotationQueue>::default();
+        let stream = HeadReader::new(
+            stream,
+            self.head_limits,
+            self.limits.head,
+            annotations.clone(),
+        );
+        let service = TrackedService {
             inner: Mutex::new(service),
             activity: activity.clone(),
-            notes: notes.clone(),
+            annotations: annotations.clone(),
             certificate,
         };
         let connection = self
             .protocol
             .serve_connection(TokioIo::new(stream), service);
         let mut connection = std::pin::pin!(connection);
-        let mut ending: Option<Instant> = None;
+        let mut closing_since: Option<Instant> = None;
         loop {
-            let wait = match (activity.verdict(&self.limits, Instant::now()), ending) {
+            let wait = match (
+                activity.check_timeouts(&self.limits, Instant::now()),
+                closing_since,
+            ) {
                 // The head reader refuses the head when the connection is polled next, which tells the client the
                 // reason.
-                (Verdict::End(Reason::Head), None) if notes.is_in_head() => {
-                    notes.expire();
-                    ending = Some(Instant::now());
-                    FAREWELL
+                (TimeoutCheck::Close(CloseReason::Head), None) if annotations.is_in_head() => {
+                    annotations.expire();
+                    closing_since = Some(Instant::now());
+                    CLOSE_GRACE_PERIOD
                 }
                 // Close without a response, because this client does not read.
-                (Verdict::End(reason @ (Reason::Head | Reason::Reader)), _) => {
+                (TimeoutCheck::Close(reason @ (CloseReason::Head | CloseReason::Reader)), _) => {
                     tracing::debug!(?reason, "connection ended");
                     return;
                 }
-                (Verdict::End(Reason::Idle), None) => Duration::ZERO,
-                (_, Some(since)) if !activity.is_busy() && since.elapsed() >= FAREWELL => return,
-                (_, Some(_)) => FAREWELL,
-                (Verdict::Wait(wait), None) => wait,
+                (TimeoutCheck::Close(CloseReason::Idle), None) => Duration::ZERO,
+                (_, Some(since))
+                    if !activity.is_busy() && since.elapsed() >= CLOSE_GRACE_PERIOD =>
+                {
+                    return;
+                }
+                (_, Some(_)) => CLOSE_GRACE_PERIOD,
+                (TimeoutCheck::Wait(wait), None) => wait,
             };
             tokio::select! {
-                served = connection.as_mut() => {
-                    if let Err(error) = served {
+                result = connection.as_mut() => {
+                    if let Err(error) = result {
                         tracing::debug!(%error, "connection ended");
                     }
                     return;
                 }
-                () = tokio::time::sleep(wait), if ending.is_some() || !wait.is_zero() => continue,
-                () = activity.end.notified(), if ending.is_none() => {}
-                _ = self.stopping.wait_for(|stopping| *stopping), if ending.is_none() => {}
-                () = std::future::ready(()), if ending.is_none() && wait.is_zero() => {}
+                () = tokio::time::sleep(wait), if closing_since.is_some() || !wait.is_zero() => continue,
+                () = activity.close_signal.notified(), if closing_since.is_none() => {}
+                _ = self.stopping.wait_for(|stopping| *stopping), if closing_since.is_none() => {}
+                () = std::future::ready(()), if closing_since.is_none() && wait.is_zero() => {}
             }
             connection.as_mut().graceful_shutdown();
-            ending = Some(Instant::now());
+            closing_since = Some(Instant::now());
         }
     }
 }
 
 /// The response future of a cloned service, which first waits until the clone is ready.
-type Cloned<S> = Oneshot<S, Request<Incoming>>;
+type ClonedServiceFuture<S> = Oneshot<S, Request<Incoming>>;
 
 /// Records in the activity of a connection when its requests begin and end.
-struct Attended<S> {
+struct TrackedService<S> {
     inner: Mutex<S>,
-    activity: Arc<Activity>,
-    notes: Arc<Notes>,
+    activity: Arc<ConnectionActivity>,
+    annotations: Arc<AnnotationQueue>,
     certificate: Option<PeerCertificate>,
 }
 
-impl<S, B> hyper::service::Service<Request<Incoming>> for Attended<S>
+impl<S, B> hyper::service::Service<Request<Incoming>> for TrackedService<S>
 where
     S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
     S::Future: Send + 'static,
     B: 'static,
 {
-    type Response = Response<Held<B, Arc<Running>>>;
+    type Response = Response<GuardedBody<B, Arc<RequestGuard>>>;
     type Error = S::Error;
-    type Future = Finished<Either<S::Future, Cloned<S>>, Keep<Arc<Running>>>;
+    type Future =
+        FinishFuture<Either<S::Future, ClonedServiceFuture<S>>, AttachGuard<Arc<RequestGuard>>>;
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
-        let running = Running::new(&self.activity, request.version() == Version::HTTP_2);
+        let running = RequestGuard::new(&self.activity, request.version() == Version::HTTP_2);
         let running = Arc::new(running);
         let extensions = request.extensions_mut();
-        match self.notes.request_begins() {
-            Some(Note::Query(query)) => {
+        match self.annotations.begin_request() {
+            Some(RequestAnnotation::Query(query)) => {
                 extensions.insert(LongQuery(query));
             }
-            Some(Note::Refused(error)) => {
+            Some(RequestAnnotation::Rejected(error)) => {
                 extensions.insert(error);
             }
             None => {}
         }
         if !request.body().is_end_stream() {
-            request.extensions_mut().insert(Busy::new(running.clone()));
+            request
+                .extensions_mut()
+                .insert(BusyGuard::new(running.clone()));
         }
         if let Some(certificate) = &self.certificate {
             request.extensions_mut().insert(certificate.clone());
@@ -152,44 +169,45 @@ where
         // Use the service itself if it is ready, as it usually is: cloning all layers for each request costs more than
         // some of the layers.
         let mut service = self.inner.lock();
-        let answer = match service.poll_ready(&mut Context::from_waker(Waker::noop())) {
+        let response = match service.poll_ready(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(Ok(())) => Either::Left(service.call(request)),
             _ => Either::Right(service.clone().oneshot(request)),
         };
-        Finished::new(answer, Keep(running))
+        FinishFuture::new(response, AttachGuard(running))
     }
 }
 
 /// Counts a running request until its response is being sent.
-struct Running(Arc<Activity>);
+struct RequestGuard(Arc<ConnectionActivity>);
 
-impl Running {
-    fn new(activity: &Arc<Activity>, multiplexed: bool) -> Self {
+impl RequestGuard {
+    fn new(activity: &Arc<ConnectionActivity>, multiplexed: bool) -> Self {
         activity.request_began(multiplexed);
         Self(activity.clone())
     }
 }
 
-impl Drop for Running {
+impl Drop for RequestGuard {
     fn drop(&mut self) {
         self.0.request_ended(Instant::now());
     }
 }
 
 /// A transport that records its activity.
-struct Watched<T> {
+struct TrackedStream<T> {
     stream: T,
-    activity: Arc<Activity>,
+    activity: Arc<ConnectionActivity>,
 }
 
-impl<T> Watched<T> {
-    fn sent<R>(&self, polled: Poll<R>) -> Poll<R> {
-        self.activity.stalled(polled.is_pending(), Instant::now());
+impl<T> TrackedStream<T> {
+    fn record_write<R>(&self, polled: Poll<R>) -> Poll<R> {
+        self.activity
+            .set_stalled(polled.is_pending(), Instant::now());
         polled
     }
 }
 
-impl<T: AsyncRead + Unpin> AsyncRead for Watched<T> {
+impl<T: AsyncRead + Unpin> AsyncRead for TrackedStream<T> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -198,29 +216,29 @@ impl<T: AsyncRead + Unpin> AsyncRead for Watched<T> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
         if buffer.filled().len() > before {
-            self.activity.received(Instant::now());
+            self.activity.record_received(Instant::now());
         }
         Poll::Ready(Ok(()))
     }
 }
 
-impl<T: AsyncWrite + Unpin> AsyncWrite for Watched<T> {
+impl<T: AsyncWrite + Unpin> AsyncWrite for TrackedStream<T> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.sent(polled)
+        self.record_write(polled)
     }
 
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        parts: &[io::IoSlice<'_>],
+        buffers: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.stream).poll_write_vectored(context, parts);
-        self.sent(polled)
+        let polled = Pin::new(&mut self.stream).poll_write_vectored(context, buffers);
+        self.record_write(polled)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -229,7 +247,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Watched<T> {
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let polled = Pin::new(&mut self.stream).poll_flush(context);
-        self.sent(polled)
+        self.record_write(polled)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

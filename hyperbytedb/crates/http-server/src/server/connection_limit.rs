@@ -9,29 +9,29 @@ use ::metrics::gauge;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::activity::Activity;
+use super::activity::ConnectionActivity;
 use super::metrics;
 
 /// The time to wait for idle connections to close before more of them are asked.
-const PATIENCE: Duration = Duration::from_millis(100);
+const IDLE_CLOSE_WAIT: Duration = Duration::from_millis(100);
 /// One in this many connections is asked to close at once. This avoids a scan of all connections for each new one.
-const SHARE: usize = 256;
+const IDLE_CLOSE_DIVISOR: usize = 256;
 
 /// Permits for connections.
 #[derive(Debug)]
 pub struct ConnectionLimit {
     free: Arc<Semaphore>,
     connections_max: usize,
-    next: AtomicU64,
-    open: Mutex<HashMap<u64, Arc<Activity>>>,
+    next_id: AtomicU64,
+    open: Mutex<HashMap<u64, Arc<ConnectionActivity>>>,
 }
 
-/// A permit for one connection. It is unused until [`Permit::taken`], and released on drop.
+/// A permit for one connection. It is unused until [`ConnectionPermit::activate`], and released on drop.
 #[derive(Debug)]
-pub struct Permit {
+pub struct ConnectionPermit {
     limit: Arc<ConnectionLimit>,
-    number: u64,
-    pub activity: Arc<Activity>,
+    id: u64,
+    pub activity: Arc<ConnectionActivity>,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -41,32 +41,32 @@ impl ConnectionLimit {
         Arc::new(Self {
             free: Arc::new(Semaphore::new(connections_max)),
             connections_max,
-            next: AtomicU64::new(0),
+            next_id: AtomicU64::new(0),
             open: Mutex::new(HashMap::new()),
         })
     }
 
     /// Waits for a permit. If none is available, the connections that have been idle for longest are asked to close.
     /// Until one does, new connections wait in the system's accept queue.
-    pub async fn permit(self: &Arc<Self>) -> Permit {
+    pub async fn acquire(self: &Arc<Self>) -> ConnectionPermit {
         loop {
             if let Ok(permit) = self.free.clone().try_acquire_owned() {
-                return self.take(permit);
+                return self.new_permit(permit);
             }
-            self.end_idle();
+            self.close_idle();
             let freed = self.free.clone().acquire_owned();
-            if let Ok(Ok(permit)) = tokio::time::timeout(PATIENCE, freed).await {
-                return self.take(permit);
+            if let Ok(Ok(permit)) = tokio::time::timeout(IDLE_CLOSE_WAIT, freed).await {
+                return self.new_permit(permit);
             }
         }
     }
 
-    fn take(self: &Arc<Self>, permit: OwnedSemaphorePermit) -> Permit {
-        let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let activity = Arc::new(Activity::new(Instant::now()));
-        Permit {
+    fn new_permit(self: &Arc<Self>, permit: OwnedSemaphorePermit) -> ConnectionPermit {
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        let activity = Arc::new(ConnectionActivity::new(Instant::now()));
+        ConnectionPermit {
             limit: self.clone(),
-            number,
+            id,
             activity,
             _permit: permit,
         }
@@ -79,51 +79,53 @@ impl ConnectionLimit {
     }
 
     /// Asks the connections that have been idle for longest to close.
-    pub fn end_idle(&self) {
+    pub fn close_idle(&self) {
         let open = self.open.lock();
-        let mut idle: Vec<(Instant, &Arc<Activity>)> = open
+        let mut idle: Vec<(Instant, &Arc<ConnectionActivity>)> = open
             .values()
-            .filter_map(|activity| Some((activity.endable_since()?, activity)))
+            .filter_map(|activity| Some((activity.closable_since()?, activity)))
             .collect();
-        let count = (self.connections_max / SHARE).max(1).min(idle.len());
+        let count = (self.connections_max / IDLE_CLOSE_DIVISOR)
+            .max(1)
+            .min(idle.len());
         if count < idle.len() {
             idle.select_nth_unstable_by_key(count, |(since, _)| *since);
         }
         for (_, activity) in idle.iter().take(count) {
-            activity.ask_to_end();
+            activity.request_close();
         }
     }
 
     /// The number of open connections.
     #[cfg(test)]
-    fn taken(&self) -> usize {
+    fn open_count(&self) -> usize {
         self.open.lock().len()
     }
 
     /// Waits until all connections have closed.
-    pub async fn emptied(&self) {
-        let all = u32::try_from(self.connections_max).unwrap_or(u32::MAX);
+    pub async fn wait_until_empty(&self) {
+        let permit_count = u32::try_from(self.connections_max).unwrap_or(u32::MAX);
         // The semaphore is never closed.
-        let _all = self.free.acquire_many(all).await;
+        let _permits = self.free.acquire_many(permit_count).await;
     }
 }
 
-impl Permit {
+impl ConnectionPermit {
     /// Assigns the permit to a connection that was just accepted.
     #[must_use]
-    pub fn taken(mut self) -> Self {
-        self.activity = Arc::new(Activity::new(Instant::now()));
+    pub fn activate(mut self) -> Self {
+        self.activity = Arc::new(ConnectionActivity::new(Instant::now()));
         let open = &self.limit.open;
-        open.lock().insert(self.number, self.activity.clone());
+        open.lock().insert(self.id, self.activity.clone());
         gauge!(metrics::CONNECTIONS).increment(1.0);
         self
     }
 }
 
-impl Drop for Permit {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         // A permit that was never assigned to a connection was not counted.
-        if self.limit.open.lock().remove(&self.number).is_some() {
+        if self.limit.open.lock().remove(&self.id).is_some() {
             gauge!(metrics::CONNECTIONS).decrement(1.0);
         }
     }
@@ -134,39 +136,41 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_longest_idle_connection_makes_room_and_a_busy_one_does_not() {
+    async fn full_limit_closes_longest_idle_connection() {
         let limit = ConnectionLimit::new(3);
-        let busy = limit.permit().await.taken();
+        let busy = limit.acquire().await.activate();
         busy.activity.request_began(false);
-        let older = limit.permit().await.taken();
-        let newer = limit.permit().await.taken();
+        let older = limit.acquire().await.activate();
+        let newer = limit.acquire().await.activate();
         newer.activity.request_began(false);
-        newer.activity.request_ended(Instant::now() + PATIENCE);
-        assert_eq!(limit.taken(), 3);
-        let fourth = limit.permit();
-        let ended = async {
-            older.activity.end.notified().await;
+        newer
+            .activity
+            .request_ended(Instant::now() + IDLE_CLOSE_WAIT);
+        assert_eq!(limit.open_count(), 3);
+        let fourth = limit.acquire();
+        let close_older = async {
+            older.activity.close_signal.notified().await;
             drop(older);
         };
-        let (_fourth, ()) = tokio::join!(fourth, ended);
-        assert!(newer.activity.endable_since().is_some());
-        assert_eq!(limit.taken(), 2);
+        let (_fourth, ()) = tokio::join!(fourth, close_older);
+        assert!(newer.activity.closable_since().is_some());
+        assert_eq!(limit.open_count(), 2);
     }
 
     #[tokio::test]
-    async fn it_is_empty_when_the_last_permit_is_back() {
+    async fn wait_until_empty_waits_for_last_permit() {
         let limit = ConnectionLimit::new(2);
-        let permit = limit.permit().await.taken();
-        let ended = std::cell::Cell::new(false);
-        let watch = async {
-            limit.emptied().await;
-            assert!(ended.get());
+        let permit = limit.acquire().await.activate();
+        let is_released = std::cell::Cell::new(false);
+        let waiter = async {
+            limit.wait_until_empty().await;
+            assert!(is_released.get());
         };
-        let end = async {
+        let release = async {
             tokio::task::yield_now().await;
-            ended.set(true);
+            is_released.set(true);
             drop(permit);
         };
-        tokio::join!(watch, end);
+        tokio::join!(waiter, release);
     }
 }

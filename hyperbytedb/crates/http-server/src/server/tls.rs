@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use certificates::{Renewed, ServerFiles, TlsError, ignore_hangups};
+use certificates::{Reloadable, ServerTlsFiles, TlsError, ignore_hangups};
 use metrics::gauge;
 use rustls::ServerConfig;
 
@@ -10,21 +10,21 @@ use super::metrics::CERTIFICATE_EXPIRES;
 
 /// TLS for new connections.
 #[derive(Clone)]
-pub struct Tls {
+pub struct TlsState {
     pub config: Arc<ServerConfig>,
     /// In seconds since 1970.
     expires: i64,
 }
 
-pub type SharedTls = Arc<Renewed<Tls>>;
+pub type SharedTls = Arc<Reloadable<TlsState>>;
 
 /// # Errors
 /// When a file cannot be used; the error contains its path.
-pub fn load(files: ServerFiles) -> Result<SharedTls, TlsError> {
-    let tls = Renewed::load(files.paths(), move |content| {
-        Ok(Tls {
+pub fn load(files: ServerTlsFiles) -> Result<SharedTls, TlsError> {
+    let tls = Reloadable::load(files.paths(), move |content| {
+        Ok(TlsState {
             config: files.config(content)?,
-            expires: files.expires(content),
+            expires: files.earliest_expiry(content),
         })
     });
     Ok(Arc::new(tls?))

@@ -25,7 +25,7 @@ impl UnixSocket {
             fs::create_dir_all(directory)?;
         }
         match fs::symlink_metadata(&path) {
-            Ok(found) if found.file_type().is_socket() => {
+            Ok(metadata) if metadata.file_type().is_socket() => {
                 if Probe::connect(&path).is_ok() {
                     return Err(io::ErrorKind::AddrInUse.into());
                 }
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_socket_left_behind_is_replaced_and_one_in_use_is_not() {
+    async fn bind_replaces_stale_socket_but_not_live_one() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("run/db.sock");
         let first = UnixSocket::bind(&path).unwrap();
@@ -75,10 +75,10 @@ mod tests {
         // The socket file that a killed process leaves behind.
         drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
         assert!(path.exists());
-        let again = UnixSocket::bind(&path).unwrap();
-        drop(again);
+        let rebound = UnixSocket::bind(&path).unwrap();
+        drop(rebound);
         fs::write(&path, "a file").unwrap();
-        let other = UnixSocket::bind(&path).err().unwrap();
-        assert_eq!(other.kind(), io::ErrorKind::AlreadyExists);
+        let error = UnixSocket::bind(&path).err().unwrap();
+        assert_eq!(error.kind(), io::ErrorKind::AlreadyExists);
     }
 }

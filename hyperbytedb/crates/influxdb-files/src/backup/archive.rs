@@ -12,33 +12,33 @@ use flate2::bufread::GzDecoder;
 
 use crate::tombstones::Tombstones;
 use crate::tsm::{TsmFile, TsmId};
-use crate::{Damage, Error, Reason};
+use crate::{Corruption, CorruptionKind, Error};
 
 /// The unit of a tar file. Each member has a header of this size, and two of zeros end the file.
-const TAR_BLOCK: u64 = 512;
+const TAR_BLOCK_BYTES: u64 = 512;
 
 #[derive(Debug, Clone)]
-pub(crate) struct Archive {
+pub(crate) struct ShardArchive {
     pub path: PathBuf,
     /// The size before compression. The manifest of InfluxDB Enterprise may have that of the file instead.
     pub bytes: u64,
     /// The same for archives that were made with the same options.
-    pub backup: String,
+    pub backup_key: String,
     /// In nanoseconds since 1970.
     pub taken_at: i64,
-    pub is_with_newest_meta: bool,
+    pub is_from_newest_backup: bool,
     /// Whether its number shows that the previous archive of the shard has been removed.
     pub follows_gap: bool,
-    pub head: Head,
+    pub head: ArchiveHead,
     /// The modification time of the oldest file known to be in the same backup. `-since` left out no later one.
     pub oldest_in_backup: Option<u64>,
 }
 
 /// How an archive begins. Its members are in the order of their names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Head {
+pub(crate) enum ArchiveHead {
     Empty,
-    Tsm(Stamp),
+    Tsm(TsmStamp),
     /// Tombstones for a TSM file that is not in the archive, which only `-since` causes.
     Tombstones,
     /// Unpacking will report the reason.
@@ -47,7 +47,7 @@ pub(crate) enum Head {
 
 /// Identifies a TSM file across backups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Stamp {
+pub(crate) struct TsmStamp {
     pub id: TsmId,
     /// In seconds since 1970.
     pub modified: u64,
@@ -56,49 +56,49 @@ pub(crate) struct Stamp {
 
 /// An unpacked TSM file.
 #[derive(Debug)]
-pub(super) struct Member {
+pub(super) struct UnpackedTsm {
     /// For messages.
     pub path: PathBuf,
-    pub stamp: Stamp,
+    pub stamp: TsmStamp,
     pub file: File,
     pub tombstones: Tombstones,
 }
 
-impl Member {
-    pub fn into_tsm(self) -> Result<TsmFile, Damage> {
+impl UnpackedTsm {
+    pub fn into_tsm(self) -> Result<TsmFile, Corruption> {
         TsmFile::new(self.path, self.file, self.stamp.modified, self.tombstones)
     }
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Unpacked {
+pub(super) struct UnpackedArchive {
     /// Without their tombstones.
-    pub tsm: BTreeMap<TsmId, Member>,
+    pub tsm: BTreeMap<TsmId, UnpackedTsm>,
     pub tombstones: BTreeMap<TsmId, (PathBuf, Tombstones)>,
-    pub damages: Vec<Damage>,
+    pub corruptions: Vec<Corruption>,
 }
 
 /// Why unpacking stopped.
-enum Failure {
+enum UnpackError {
     Tar(io::Error),
     Scratch(io::Error),
     /// The directory that a member is in.
     OtherShard(PathBuf),
 }
 
-impl From<io::Error> for Failure {
+impl From<io::Error> for UnpackError {
     fn from(error: io::Error) -> Self {
         Self::Tar(error)
     }
 }
 
-impl Head {
+impl ArchiveHead {
     pub fn read(path: &Path) -> Self {
         Self::try_read(path).unwrap_or(Self::Unreadable)
     }
 
     fn try_read(path: &Path) -> io::Result<Self> {
-        let mut tar = tar::Archive::new(Stream::open(path)?);
+        let mut tar = tar::Archive::new(TarStream::open(path)?);
         let mut tombstones_for = None;
         for entry in tar.entries()? {
             let entry = entry?;
@@ -109,8 +109,8 @@ impl Head {
             if *tombstones_for.get_or_insert(id) != id {
                 break;
             }
-            if name.extension().is_some_and(|kind| kind == "tsm") {
-                return Ok(Self::Tsm(stamp(id, &entry)?));
+            if name.extension().is_some_and(|extension| extension == "tsm") {
+                return Ok(Self::Tsm(read_stamp(id, &entry)?));
             }
         }
         if tombstones_for.is_some() {
@@ -120,7 +120,7 @@ impl Head {
         Ok(Self::Empty)
     }
 
-    pub fn stamp(self) -> Option<Stamp> {
+    pub fn stamp(self) -> Option<TsmStamp> {
         match self {
             Self::Tsm(stamp) => Some(stamp),
             _ => None,
@@ -128,32 +128,39 @@ impl Head {
     }
 }
 
-impl Archive {
+impl ShardArchive {
     /// Whether the first TSM file is all that the archive has.
     pub fn has_one_file(&self) -> bool {
-        let size = |stamp: Stamp| stamp.bytes.div_ceil(TAR_BLOCK) + 3;
-        self.head.stamp().map(size) == Some(self.bytes / TAR_BLOCK)
+        let size = |stamp: TsmStamp| stamp.bytes.div_ceil(TAR_BLOCK_BYTES) + 3;
+        self.head.stamp().map(size) == Some(self.bytes / TAR_BLOCK_BYTES)
     }
 
     /// Unpacks the files of the shard `DATABASE/POLICY/ID`.
     ///
     /// The names of series have no checksum but that of gzip, so nothing of a compressed archive is used unless all of it
     /// is intact. From an uncompressed archive, the files before the corruption are used.
-    pub(super) fn unpack(&self, shard: &Path, scratch: &Path) -> Result<Unpacked, Error> {
+    pub(super) fn unpack(
+        &self,
+        shard: &Path,
+        scratch_dir: &Path,
+    ) -> Result<UnpackedArchive, Error> {
         let path = self.path.clone();
-        let stream = Stream::open(&path).map_err(|error| match error.kind() {
+        let stream = TarStream::open(&path).map_err(|error| match error.kind() {
             ErrorKind::NotFound => Error::ArchiveMissing { path: path.clone() },
             _ => Error::read(&path)(error),
         })?;
         let mut tar = tar::Archive::new(stream);
-        let (mut unpacked, mut offset) = (Unpacked::default(), 0);
-        let result = tar.entries().map_err(Failure::Tar).and_then(|mut entries| {
-            entries.try_for_each(|entry| {
-                let mut entry = entry?;
-                offset = entry.raw_header_position();
-                unpacked.add(&mut entry, &path, shard, scratch)
-            })
-        });
+        let (mut unpacked, mut offset) = (UnpackedArchive::default(), 0);
+        let result = tar
+            .entries()
+            .map_err(UnpackError::Tar)
+            .and_then(|mut entries| {
+                entries.try_for_each(|entry| {
+                    let mut entry = entry?;
+                    offset = entry.raw_header_position();
+                    unpacked.add(&mut entry, &path, shard, scratch_dir)
+                })
+            });
         let mut stream = tar.into_inner();
         let reason = match result.and_then(|()| Ok(stream.read_tar_end()?)) {
             Ok(()) if [stream.position, stream.file_bytes].contains(&self.bytes) => {
@@ -163,60 +170,63 @@ impl Archive {
                 "its size is {} bytes, but the manifest lists {}",
                 stream.position, self.bytes
             ),
-            Err(Failure::Tar(error))
+            Err(UnpackError::Tar(error))
                 if !stream.is_compressed && stream.file_bytes == self.bytes =>
             {
-                let damage = Damage::of_file(path, tar_reason(error));
-                unpacked.damages.push(Damage { offset, ..damage });
+                let corruption = Corruption::for_file(path, tar_reason(error));
+                unpacked.corruptions.push(Corruption {
+                    offset,
+                    ..corruption
+                });
                 return Ok(unpacked);
             }
-            Err(Failure::Tar(error)) => error.to_string().escape_debug().to_string(),
-            Err(Failure::OtherShard(other)) => {
+            Err(UnpackError::Tar(error)) => error.to_string().escape_debug().to_string(),
+            Err(UnpackError::OtherShard(other)) => {
                 format!("it contains {other:?} instead of {shard:?}")
             }
-            Err(Failure::Scratch(source)) => {
+            Err(UnpackError::Scratch(source)) => {
                 return Err(Error::Unpack {
                     archive: path,
-                    scratch: scratch.to_path_buf(),
+                    scratch_dir: scratch_dir.to_path_buf(),
                     source,
                 });
             }
         };
-        Err(Error::ArchiveDamaged { path, reason })
+        Err(Error::ArchiveCorrupt { path, reason })
     }
 }
 
-fn tar_reason(error: io::Error) -> Reason {
+fn tar_reason(error: io::Error) -> CorruptionKind {
     match error.kind() {
-        ErrorKind::Other | ErrorKind::InvalidData => Reason::Tar,
+        ErrorKind::Other | ErrorKind::InvalidData => CorruptionKind::InvalidTar,
         _ => error.into(),
     }
 }
 
-impl Unpacked {
+impl UnpackedArchive {
     fn add(
         &mut self,
-        entry: &mut tar::Entry<'_, Stream>,
+        entry: &mut tar::Entry<'_, TarStream>,
         archive: &Path,
         shard: &Path,
-        scratch: &Path,
-    ) -> Result<(), Failure> {
+        scratch_dir: &Path,
+    ) -> Result<(), UnpackError> {
         let name = entry.path()?.into_owned();
         let Ok(name) = name.strip_prefix(shard) else {
             let directory = name.parent().unwrap_or(&name);
-            return Err(Failure::OtherShard(directory.to_path_buf()));
+            return Err(UnpackError::OtherShard(directory.to_path_buf()));
         };
         let path = archive.join(name);
         match (
             TsmId::parse(name),
-            name.extension().and_then(|kind| kind.to_str()),
+            name.extension().and_then(|extension| extension.to_str()),
         ) {
             (Some(id), Some("tsm")) => {
-                let file = tempfile::tempfile_in(scratch).map_err(Failure::Scratch)?;
-                copy(entry, &file)?;
-                let member = Member {
+                let file = tempfile::tempfile_in(scratch_dir).map_err(UnpackError::Scratch)?;
+                copy_entry(entry, &file)?;
+                let member = UnpackedTsm {
                     path,
-                    stamp: stamp(id, entry)?,
+                    stamp: read_stamp(id, entry)?,
                     file,
                     tombstones: Tombstones::default(),
                 };
@@ -224,52 +234,53 @@ impl Unpacked {
             }
             (Some(id), Some("tombstone")) => {
                 let (tombstones, reason) = Tombstones::read(BufReader::new(entry));
-                let damage = |reason| Damage::of_file(path.clone(), reason);
-                self.damages.extend(reason.map(damage));
+                let to_corruption = |reason| Corruption::for_file(path.clone(), reason);
+                self.corruptions.extend(reason.map(to_corruption));
                 self.tombstones.insert(id, (path, tombstones));
             }
             // Indexes, which hold no points.
             _ if name.starts_with("index")
                 || name.file_stem().is_some_and(|stem| stem == "fields") => {}
             _ => self
-                .damages
-                .push(Damage::of_file(path, Reason::UnknownFile)),
+                .corruptions
+                .push(Corruption::for_file(path, CorruptionKind::UnknownFile)),
         }
         Ok(())
     }
 }
 
-fn stamp(id: TsmId, entry: &tar::Entry<'_, Stream>) -> io::Result<Stamp> {
-    Ok(Stamp {
+fn read_stamp(id: TsmId, entry: &tar::Entry<'_, TarStream>) -> io::Result<TsmStamp> {
+    Ok(TsmStamp {
         id,
         modified: entry.header().mtime()?,
         bytes: entry.size(),
     })
 }
 
-fn copy(entry: &mut tar::Entry<'_, Stream>, mut file: &File) -> Result<(), Failure> {
+fn copy_entry(entry: &mut tar::Entry<'_, TarStream>, mut file: &File) -> Result<(), UnpackError> {
     let mut buffer = vec![0; 1 << 16];
-    let mut missing = entry.size();
-    while missing > 0 {
+    let mut remaining = entry.size();
+    while remaining > 0 {
         let count = entry.read(&mut buffer)?;
         if count == 0 {
-            return Err(Failure::Tar(ErrorKind::UnexpectedEof.into()));
+            return Err(UnpackError::Tar(ErrorKind::UnexpectedEof.into()));
         }
-        file.write_all(&buffer[..count]).map_err(Failure::Scratch)?;
-        missing = missing.saturating_sub(count as u64);
+        file.write_all(&buffer[..count])
+            .map_err(UnpackError::Scratch)?;
+        remaining = remaining.saturating_sub(count as u64);
     }
     Ok(())
 }
 
 /// The bytes of a tar file, decompressed where needed.
-struct Stream {
+struct TarStream {
     reader: Box<dyn Read>,
     is_compressed: bool,
     file_bytes: u64,
     position: u64,
 }
 
-impl Stream {
+impl TarStream {
     fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
         let file_bytes = file.metadata()?.len();
@@ -299,14 +310,14 @@ impl Stream {
                 ));
             }
         }
-        if self.position - start < TAR_BLOCK {
+        if self.position - start < TAR_BLOCK_BYTES {
             return Err(ErrorKind::UnexpectedEof.into());
         }
         Ok(())
     }
 }
 
-impl Read for Stream {
+impl Read for TarStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.reader.read(buffer)?;
         self.position += count as u64;

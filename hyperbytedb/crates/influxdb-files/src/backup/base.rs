@@ -10,72 +10,77 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::archive::{Archive, Head};
-use crate::schema::KnownShard;
+use super::archive::{ArchiveHead, ShardArchive};
+use crate::schema::ShardMeta;
 use crate::tsm::TsmId;
 
 /// Sets of shard IDs.
 #[derive(Debug, Default)]
-pub(super) struct Doubts {
+pub(super) struct GapAssessment {
     /// Shards whose oldest archive has a gap that deletes do not explain.
     pub lacks_base: HashSet<u64>,
     /// All shards of a backup with such a gap.
     pub partial: HashSet<u64>,
 }
 
-pub(super) fn assess(shards: &[&KnownShard], archives: &HashMap<u64, Vec<Archive>>) -> Doubts {
-    let mut backups: HashMap<&str, Vec<(&KnownShard, Head)>> = HashMap::new();
+pub(super) fn assess(
+    shards: &[&ShardMeta],
+    archives: &HashMap<u64, Vec<ShardArchive>>,
+) -> GapAssessment {
+    let mut backups: HashMap<&str, Vec<(&ShardMeta, ArchiveHead)>> = HashMap::new();
     for shard in shards {
         let Some(archives) = archives.get(&shard.id) else {
             continue;
         };
-        let whole = archives
+        let full_archive = archives
             .iter()
             .rfind(|archive| has_first_file(archive.head));
-        if let Some(base) = whole.or(archives.first()) {
+        if let Some(base) = full_archive.or(archives.first()) {
             backups
-                .entry(&base.backup)
+                .entry(&base.backup_key)
                 .or_default()
                 .push((shard, base.head));
         }
     }
-    let mut doubts = Doubts::default();
+    let mut assessment = GapAssessment::default();
     for backup in backups.values() {
         let gaps = backup.iter().filter(|(_, head)| has_gap(*head));
         if !gaps
             .clone()
             .all(|(shard, head)| is_deletion(shard, *head, backup))
         {
-            doubts.lacks_base.extend(gaps.map(|(shard, _)| shard.id));
-            doubts
+            assessment
+                .lacks_base
+                .extend(gaps.map(|(shard, _)| shard.id));
+            assessment
                 .partial
                 .extend(backup.iter().map(|(shard, _)| shard.id));
         }
     }
-    doubts
+    assessment
 }
 
 /// Whether an archive has the first file that its shard ever had. `-since` then left out nothing.
-pub(super) fn has_first_file(head: Head) -> bool {
+pub(super) fn has_first_file(head: ArchiveHead) -> bool {
     head.stamp().is_some_and(|stamp| stamp.id == TsmId::FIRST)
 }
 
-fn has_gap(head: Head) -> bool {
+fn has_gap(head: ArchiveHead) -> bool {
     match head {
-        Head::Empty | Head::Tombstones => true,
-        Head::Tsm(stamp) => !stamp.id.is_compacted() && stamp.id.generation > 1,
-        Head::Unreadable => false,
+        ArchiveHead::Empty | ArchiveHead::Tombstones => true,
+        ArchiveHead::Tsm(stamp) => !stamp.id.is_compacted() && stamp.id.generation > 1,
+        ArchiveHead::Unreadable => false,
     }
 }
 
 /// Whether the rest of a backup shows that no option caused the gap of a shard.
-fn is_deletion(shard: &KnownShard, head: Head, backup: &[(&KnownShard, Head)]) -> bool {
+fn is_deletion(shard: &ShardMeta, head: ArchiveHead, backup: &[(&ShardMeta, ArchiveHead)]) -> bool {
     let others = || {
         backup
             .iter()
             .filter_map(|(other, head)| Some((other, head.stamp()?)))
     };
-    let reaches_back = others().any(|(other, stamp)| {
+    let has_older_files = others().any(|(other, stamp)| {
         let is_older = i128::from(stamp.modified) * 1_000_000_000 < i128::from(shard.start);
         other.id < shard.id && (stamp.id == TsmId::FIRST || is_older)
     });
@@ -84,8 +89,8 @@ fn is_deletion(shard: &KnownShard, head: Head, backup: &[(&KnownShard, Head)]) -
             && others().any(|(other, _)| other.start > shard.start)
     };
     match head {
-        Head::Tombstones => false,
-        Head::Empty => reaches_back && is_surrounded(),
-        _ => reaches_back,
+        ArchiveHead::Tombstones => false,
+        ArchiveHead::Empty => has_older_files && is_surrounded(),
+        _ => has_older_files,
     }
 }

@@ -6,7 +6,7 @@
 //!
 //! - that backup has an older file, so that `-since` would not have left it out;
 //! - a new file has its generation, or the shard has started over with lower generations;
-//! - a compaction has merged it into a later generation, which only the points can show ([`fate`]).
+//! - a compaction has merged it into a later generation, which only the points can show ([`infer_fate`]).
 //!
 //! If the points leave it open, the file is kept and reported. A file whose points were all deleted leaves no trace, so a
 //! directory with several backups always has a warning.
@@ -14,39 +14,45 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::archive::{Archive, Member, Unpacked};
+use super::archive::{ShardArchive, UnpackedArchive, UnpackedTsm};
 use super::base::has_first_file;
 use super::overlap::{self, Overlap};
-use crate::files::Files;
-use crate::log::Log;
+use crate::files::ShardFiles;
 use crate::tsm::TsmId;
-use crate::{Damage, Error, Reason};
+use crate::wal::ShardWal;
+use crate::{Corruption, CorruptionKind, Error};
 
 /// The archives of a shard that are needed to read it.
 #[derive(Debug, Clone)]
-pub(crate) struct Chain {
+pub(crate) struct ArchiveChain {
     /// The newest one comes last.
-    archives: Vec<Archive>,
+    archives: Vec<ShardArchive>,
     lacks_base: bool,
-    scratch: PathBuf,
+    scratch_dir: PathBuf,
 }
 
-impl Chain {
-    pub(super) fn new(mut archives: Vec<Archive>, lacks_base: bool, scratch: &Path) -> Self {
-        let is_cut = |archive: &Archive| archive.follows_gap && !has_first_file(archive.head);
-        let whole = archives
+impl ArchiveChain {
+    pub(super) fn new(
+        mut archives: Vec<ShardArchive>,
+        lacks_base: bool,
+        scratch_dir: &Path,
+    ) -> Self {
+        let lacks_predecessor =
+            |archive: &ShardArchive| archive.follows_gap && !has_first_file(archive.head);
+        let last_full_index = archives
             .iter()
             .rposition(|archive| has_first_file(archive.head));
-        archives.drain(..whole.unwrap_or(0));
-        let lacks_base = lacks_base || archives.iter().any(is_cut);
+        archives.drain(..last_full_index.unwrap_or(0));
+        let lacks_base = lacks_base || archives.iter().any(lacks_predecessor);
         // Daily full backups repeat the one file of each cold shard.
-        let repeats = |pair: &&[Archive]| pair[0].has_one_file() && pair[0].head == pair[1].head;
+        let repeats =
+            |pair: &&[ShardArchive]| pair[0].has_one_file() && pair[0].head == pair[1].head;
         let repeated = archives.windows(2).take_while(repeats).count();
         archives.drain(..repeated);
         Self {
             archives,
             lacks_base,
-            scratch: scratch.to_path_buf(),
+            scratch_dir: scratch_dir.to_path_buf(),
         }
     }
 
@@ -59,31 +65,31 @@ impl Chain {
     pub fn path(&self) -> &Path {
         self.archives
             .last()
-            .map_or(&self.scratch, |archive| &archive.path)
+            .map_or(&self.scratch_dir, |archive| &archive.path)
     }
 
     /// Unpacks the shard `DATABASE/POLICY/ID`.
-    pub fn unpack(&self, shard: &Path) -> Result<Files, Error> {
+    pub fn unpack(&self, shard: &Path) -> Result<ShardFiles, Error> {
         let mut state = ShardState::default();
         if let Some(first) = self.archives.first().filter(|_| self.lacks_base) {
-            state.report(&first.path, Reason::BaseMissing);
+            state.report(&first.path, CorruptionKind::BaseMissing);
         }
         for archive in &self.archives {
-            state.apply(archive.unpack(shard, &self.scratch)?, archive);
+            state.apply(archive.unpack(shard, &self.scratch_dir)?, archive);
         }
         let mut files = Vec::new();
         for member in state.members.into_values() {
             match member.into_tsm() {
                 Ok(file) => files.push(file),
-                Err(damage) => state.damages.push(damage),
+                Err(corruption) => state.corruptions.push(corruption),
             }
         }
         // InfluxDB flushes the WAL before a backup.
-        Ok(Files::new(
+        Ok(ShardFiles::new(
             files,
-            Log::default(),
+            ShardWal::default(),
             PathBuf::new(),
-            state.damages,
+            state.corruptions,
         ))
     }
 }
@@ -91,70 +97,75 @@ impl Chain {
 /// The files that the shard had at the time of a backup.
 #[derive(Debug, Default)]
 struct ShardState {
-    members: BTreeMap<TsmId, Member>,
-    damages: Vec<Damage>,
+    members: BTreeMap<TsmId, UnpackedTsm>,
+    corruptions: Vec<Corruption>,
 }
 
 impl ShardState {
-    fn apply(&mut self, mut next: Unpacked, archive: &Archive) {
-        let is_new = |member: &&Member| {
+    fn apply(&mut self, mut next: UnpackedArchive, archive: &ShardArchive) {
+        let is_new = |member: &&UnpackedTsm| {
             self.members
                 .get(&member.stamp.id)
-                .is_none_or(|known| known.stamp != member.stamp)
+                .is_none_or(|existing| existing.stamp != member.stamp)
         };
-        let new: Vec<TsmId> = next
+        let new_ids: Vec<TsmId> = next
             .tsm
             .values()
             .filter(is_new)
             .map(|member| member.stamp.id)
             .collect();
         // A restart of InfluxDB skips one generation. More belong to a backup that is not here.
-        if let (Some(last), Some(first)) = (self.members.keys().next_back(), new.first())
+        if let (Some(last), Some(first)) = (self.members.keys().next_back(), new_ids.first())
             && !first.is_compacted()
             && first.generation > last.generation.saturating_add(2)
         {
-            self.report(&archive.path, Reason::BaseMissing);
+            self.report(&archive.path, CorruptionKind::BaseMissing);
         }
-        self.drop_replaced(&next, &new, archive.oldest_in_backup);
-        let compacted = new.iter().filter(|id| id.is_compacted());
+        self.drop_replaced(&next, &new_ids, archive.oldest_in_backup);
+        let compacted = new_ids.iter().filter(|id| id.is_compacted());
         for generation in compacted.map(|id| id.generation).collect::<BTreeSet<_>>() {
-            self.drop_merged(&next, generation);
+            self.drop_compacted(&next, generation);
         }
         self.members.append(&mut next.tsm);
-        self.damages.append(&mut next.damages);
+        self.corruptions.append(&mut next.corruptions);
         for (id, (path, tombstones)) in next.tombstones {
             match self.members.get_mut(&id) {
                 // A tombstone file only grows, so the later one has all.
                 Some(member) => member.tombstones = tombstones,
-                None => self.report(&path.with_extension("tsm"), Reason::BaseMissing),
+                None => self.report(&path.with_extension("tsm"), CorruptionKind::BaseMissing),
             }
         }
     }
 
     /// Drops the files that names and modification times show to be gone, and those that `next` has again.
-    fn drop_replaced(&mut self, next: &Unpacked, new: &[TsmId], oldest_in_backup: Option<u64>) {
+    fn drop_replaced(
+        &mut self,
+        next: &UnpackedArchive,
+        new_ids: &[TsmId],
+        oldest_in_backup: Option<u64>,
+    ) {
         let times = next.tsm.values().map(|member| member.stamp.modified);
         let oldest = times.chain(oldest_in_backup).min();
         self.members.retain(|id, member| {
-            let replaces = |new: &TsmId| {
-                new.generation == id.generation
-                    || !new.is_compacted() && new.generation < id.generation
+            let replaces = |new_id: &TsmId| {
+                new_id.generation == id.generation
+                    || !new_id.is_compacted() && new_id.generation < id.generation
             };
             // Times are rounded to seconds, so an equal one proves nothing.
             let is_gone = oldest.is_some_and(|oldest| member.stamp.modified > oldest)
-                || new.iter().any(replaces);
+                || new_ids.iter().any(replaces);
             !next.tsm.contains_key(id) && (next.tombstones.contains_key(id) || !is_gone)
         });
     }
 
     /// Drops the files that a compaction has merged into the files of `generation`. It takes adjacent generations, up
     /// to that one.
-    fn drop_merged(&mut self, next: &Unpacked, generation: u64) {
+    fn drop_compacted(&mut self, next: &UnpackedArchive, generation: u64) {
         let outputs = next
             .tsm
             .values()
             .filter(|member| member.stamp.id.generation == generation);
-        let outputs: Vec<&Member> = outputs.collect();
+        let outputs: Vec<&UnpackedTsm> = outputs.collect();
         let Some(output) = outputs.first().map(|member| member.stamp.id) else {
             return;
         };
@@ -162,53 +173,61 @@ impl ShardState {
         let floor = alive.filter(|id| id.generation < generation).max();
         let candidates = self.members.range(..output).map(|(id, _)| *id);
         let candidates: Vec<TsmId> = candidates.filter(|id| Some(id) > floor).collect();
-        let mut older = Fate::Separate;
+        let mut previous_fate = CompactionFate::Untouched;
         for id in candidates {
             let member = &self.members[&id];
-            if older != Fate::Merged {
+            if previous_fate != CompactionFate::Compacted {
                 let overlap = overlap::measure(member, &outputs);
-                older = fate(overlap, id.level() < output.level(), older);
+                previous_fate = infer_fate(overlap, id.level() < output.level(), previous_fate);
             }
-            match older {
-                Fate::Separate => {}
-                Fate::Unknown => self.report(&member.path.clone(), Reason::MaybeCompacted),
-                Fate::Redundant | Fate::Merged => drop(self.members.remove(&id)),
+            match previous_fate {
+                CompactionFate::Untouched => {}
+                CompactionFate::Unknown => {
+                    self.report(&member.path.clone(), CorruptionKind::MaybeCompacted)
+                }
+                CompactionFate::Redundant | CompactionFate::Compacted => {
+                    drop(self.members.remove(&id))
+                }
             }
         }
     }
 
-    fn report(&mut self, path: &Path, reason: Reason) {
-        self.damages
-            .push(Damage::of_file(path.to_path_buf(), reason));
+    fn report(&mut self, path: &Path, reason: CorruptionKind) {
+        self.corruptions
+            .push(Corruption::for_file(path.to_path_buf(), reason));
     }
 }
 
 /// What a compaction into a later generation has done with a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum CompactionFate {
     /// Nothing.
-    Separate,
+    Untouched,
     /// It does not matter: the output has a value for each of its points.
     Redundant,
     /// It was an input, and so were all files after it. Points that the output lacks were deleted.
-    Merged,
+    Compacted,
     /// Either some of its points were written again, or the others were deleted.
     Unknown,
 }
 
-/// `older` is the fate of the file before this one. InfluxDB compacts lower levels first, so a file of a lower level
+/// `previous_fate` is the fate of the file before this one. InfluxDB compacts lower levels first, so a file of a lower level
 /// than the output outlives the compaction only while another one is running.
-fn fate(overlap: Option<Overlap>, is_lower_level: bool, older: Fate) -> Fate {
+fn infer_fate(
+    overlap: Option<Overlap>,
+    is_lower_level: bool,
+    previous_fate: CompactionFate,
+) -> CompactionFate {
     let Some(Overlap { equal, absent }) = overlap else {
-        return Fate::Unknown;
+        return CompactionFate::Unknown;
     };
     if is_lower_level && equal > 0 && equal >= absent {
-        Fate::Merged
+        CompactionFate::Compacted
     } else if absent == 0 {
-        Fate::Redundant
-    } else if equal == 0 && !is_lower_level && older == Fate::Separate {
-        Fate::Separate
+        CompactionFate::Redundant
+    } else if equal == 0 && !is_lower_level && previous_fate == CompactionFate::Untouched {
+        CompactionFate::Untouched
     } else {
-        Fate::Unknown
+        CompactionFate::Unknown
     }
 }

@@ -6,15 +6,15 @@ use std::collections::HashMap;
 use std::fs;
 use std::path::Path;
 
-use super::archive::{Archive, Head};
-use super::{Contents, check_same_server};
-use crate::history::{damaged, modified_at, read};
+use super::archive::{ArchiveHead, ShardArchive};
+use super::{BackupContents, check_same_server};
+use crate::dataset::{metadata_corrupt, modified_at, read};
 use crate::schema::{self, MetaDb};
-use crate::{Error, Reason, Unread, Why};
+use crate::{CorruptionKind, Error, UnreadPath, UnreadReason};
 
 const MAGIC: u64 = 0x5959_0101;
 
-const NO_CHECKSUM: &str = "a backup made without -portable has no checksum over the names of series and fields, so corruption in them may go unnoticed";
+const NO_CHECKSUM_WARNING: &str = "a backup made without -portable has no checksum over the names of series and fields, so corruption in them may go unnoticed";
 
 /// The names of the copies of `meta.db`. The newest one comes last.
 pub(super) fn meta_files(names: &[String]) -> Vec<&String> {
@@ -24,7 +24,7 @@ pub(super) fn meta_files(names: &[String]) -> Vec<&String> {
     files
 }
 
-pub(super) fn open(directory: &Path, names: &[String]) -> Result<Contents, Error> {
+pub(super) fn open(directory: &Path, names: &[String]) -> Result<BackupContents, Error> {
     let meta_files = meta_files(names);
     let (newest, older) = meta_files.split_last().ok_or_else(|| Error::NotInfluxDb {
         path: directory.to_path_buf(),
@@ -38,71 +38,76 @@ pub(super) fn open(directory: &Path, names: &[String]) -> Result<Contents, Error
     let databases = meta.shards.iter().map(|shard| (shard.id, &shard.database));
     let databases: HashMap<u64, &String> = databases.collect();
 
-    let found = names.iter().filter_map(|name| Some((numbers(name)?, name)));
-    let mut found: Vec<((u64, u32), &String)> = found.collect();
-    found.sort_unstable();
-    let mut archives: HashMap<u64, Vec<Archive>> = HashMap::new();
-    let mut unread = Vec::from_iter(meta.unknown_parts(&meta_path));
+    let archive_files = names
+        .iter()
+        .filter_map(|name| Some((parse_archive_name(name)?, name)));
+    let mut archive_files: Vec<((u64, u32), &String)> = archive_files.collect();
+    archive_files.sort_unstable();
+    let mut archives: HashMap<u64, Vec<ShardArchive>> = HashMap::new();
+    let mut unread = Vec::from_iter(meta.report_unknown_fields(&meta_path));
     let mut previous = None;
-    for ((shard, number), name) in found {
+    for ((shard, number), name) in archive_files {
         let path = directory.join(name);
         let archives = archives.entry(shard).or_default();
         let file = metadata(&path)?;
-        archives.push(Archive {
+        archives.push(ShardArchive {
             bytes: file.len(),
             // Each backup is of one database.
-            backup: databases
+            backup_key: databases
                 .get(&shard)
                 .map(|name| (*name).clone())
                 .unwrap_or_default(),
             taken_at: modified_at(&file),
-            is_with_newest_meta: older.is_empty(),
+            is_from_newest_backup: older.is_empty(),
             follows_gap: number > 0 && previous != Some((shard, number - 1)),
-            head: Head::read(&path),
+            head: ArchiveHead::read(&path),
             oldest_in_backup: None,
             path,
         });
         previous = Some((shard, number));
     }
     let pending = names.iter().filter(|name| name.ends_with(".pending"));
-    unread.extend(pending.map(|name| Unread {
+    unread.extend(pending.map(|name| UnreadPath {
         path: directory.join(name),
-        why: Why::Unfinished,
+        reason: UnreadReason::Unfinished,
     }));
-    Ok(Contents {
+    Ok(BackupContents {
         meta_taken_at: modified_at(&metadata(&meta_path)?),
         meta,
         archives,
         unread,
-        warnings: vec![NO_CHECKSUM.to_string()],
+        warnings: vec![NO_CHECKSUM_WARNING.to_string()],
     })
 }
 
 fn read_meta(path: &Path) -> Result<MetaDb, Error> {
     let bytes = read(path)?;
-    schema::read(content(&bytes).map_err(damaged(path))?).map_err(damaged(path))
+    schema::read(extract_meta_db(&bytes).map_err(metadata_corrupt(path))?)
+        .map_err(metadata_corrupt(path))
 }
 
 /// The content of `meta.db` in a file that starts with a magic number and a length.
-fn content(bytes: &[u8]) -> Result<&[u8], Reason> {
-    let (head, rest) = bytes.split_first_chunk::<16>().ok_or(Reason::Short)?;
-    let head = u128::from_be_bytes(*head);
-    if (head >> 64) as u64 != MAGIC {
-        return Err(Reason::Encoding);
+fn extract_meta_db(bytes: &[u8]) -> Result<&[u8], CorruptionKind> {
+    let (header, rest) = bytes
+        .split_first_chunk::<16>()
+        .ok_or(CorruptionKind::Truncated)?;
+    let header = u128::from_be_bytes(*header);
+    if (header >> 64) as u64 != MAGIC {
+        return Err(CorruptionKind::InvalidEncoding);
     }
     let (content, rest) = rest
-        .split_at_checked(head as u64 as usize)
-        .ok_or(Reason::Short)?;
+        .split_at_checked(header as u64 as usize)
+        .ok_or(CorruptionKind::Truncated)?;
     // The length of a description of the node follows, and then that. It shows whether the first length was right.
-    let (length, node) = rest.split_first_chunk().ok_or(Reason::Short)?;
+    let (length, node) = rest.split_first_chunk().ok_or(CorruptionKind::Truncated)?;
     if u64::from_be_bytes(*length) != node.len() as u64 {
-        return Err(Reason::Encoding);
+        return Err(CorruptionKind::InvalidEncoding);
     }
     Ok(content)
 }
 
 /// The numbers of the shard and of the backup. Names of databases and policies may have dots.
-fn numbers(name: &str) -> Option<(u64, u32)> {
+fn parse_archive_name(name: &str) -> Option<(u64, u32)> {
     let mut parts = name.rsplitn(3, '.');
     let backup = parts.next()?.parse().ok()?;
     let shard = parts.next()?.parse().ok()?;

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use super::archive::Member;
-use crate::field::Field;
-use crate::files::Files;
-use crate::log::Log;
+use super::archive::UnpackedTsm;
+use crate::field::FieldCursor;
+use crate::files::ShardFiles;
 use crate::tsm::TsmFile;
+use crate::wal::ShardWal;
 use crate::{FieldType, Values};
 
 /// Values that were overwritten with different ones are in neither count.
@@ -17,11 +17,14 @@ pub(super) struct Overlap {
 }
 
 /// `None` if a file cannot be opened. Corruption within files is reported when the shard is read.
-pub(super) fn measure(input: &Member, outputs: &[&Member]) -> Option<Overlap> {
+pub(super) fn measure(input: &UnpackedTsm, outputs: &[&UnpackedTsm]) -> Option<Overlap> {
     let (mut old_files, mut new_files) = (open(&[input])?, open(outputs)?);
     let mut overlap = Overlap::default();
-    while let Some(key) = old_files.current().map(<[u8]>::to_vec) {
-        while let Some(skipped) = new_files.current().filter(|other| *other < key.as_slice()) {
+    while let Some(key) = old_files.current_key().map(<[u8]>::to_vec) {
+        while let Some(skipped) = new_files
+            .current_key()
+            .filter(|other| *other < key.as_slice())
+        {
             let skipped = skipped.to_vec();
             new_files.take(&skipped, None);
         }
@@ -36,14 +39,14 @@ pub(super) fn measure(input: &Member, outputs: &[&Member]) -> Option<Overlap> {
                 break;
             };
             match new.times().first() {
-                Some(other) if other < time => new.next += 1,
+                Some(other) if other < time => new.position += 1,
                 Some(other) if other == time => {
                     overlap.equal += u64::from(is_next_value_equal(&old, &new));
-                    old.next += 1;
+                    old.position += 1;
                 }
                 _ => {
                     overlap.absent += 1;
-                    old.next += 1;
+                    old.position += 1;
                 }
             }
         }
@@ -51,40 +54,40 @@ pub(super) fn measure(input: &Member, outputs: &[&Member]) -> Option<Overlap> {
     Some(overlap)
 }
 
-fn open(members: &[&Member]) -> Option<Files> {
-    let open = |member: &&Member| {
+fn open(members: &[&UnpackedTsm]) -> Option<ShardFiles> {
+    let open = |member: &&UnpackedTsm| {
         let (path, file) = (member.path.clone(), member.file.try_clone().ok()?);
         TsmFile::new(path, file, member.stamp.modified, member.tombstones.clone()).ok()
     };
     let files = members.iter().map(open).collect::<Option<_>>()?;
-    Some(Files::new(
+    Some(ShardFiles::new(
         files,
-        Log::default(),
+        ShardWal::default(),
         PathBuf::new(),
         Vec::new(),
     ))
 }
 
 /// The values of a key, which has one type within a generation.
-fn take_field(files: &mut Files, key: &[u8]) -> Field {
+fn take_field(files: &mut ShardFiles, key: &[u8]) -> FieldCursor {
     let origins = files.take(key, None);
     let field_type = origins
         .first()
         .map_or(FieldType::Float, |(field_type, _)| *field_type);
-    let mut field = Field::new(String::new(), String::new(), field_type);
+    let mut field = FieldCursor::new(String::new(), String::new(), field_type);
     origins
         .into_iter()
         .for_each(|(_, origin)| field.add(origin));
     field
 }
 
-fn is_next_value_equal(a: &Field, b: &Field) -> bool {
+fn is_next_value_equal(a: &FieldCursor, b: &FieldCursor) -> bool {
     match (&a.points.values, &b.points.values) {
-        (Values::Float(x), Values::Float(y)) => x[a.next].to_bits() == y[b.next].to_bits(),
-        (Values::Integer(x), Values::Integer(y)) => x[a.next] == y[b.next],
-        (Values::Boolean(x), Values::Boolean(y)) => x[a.next] == y[b.next],
-        (Values::Unsigned(x), Values::Unsigned(y)) => x[a.next] == y[b.next],
-        (Values::String(x), Values::String(y)) => x.get(a.next) == y.get(b.next),
+        (Values::Float(x), Values::Float(y)) => x[a.position].to_bits() == y[b.position].to_bits(),
+        (Values::Integer(x), Values::Integer(y)) => x[a.position] == y[b.position],
+        (Values::Boolean(x), Values::Boolean(y)) => x[a.position] == y[b.position],
+        (Values::Unsigned(x), Values::Unsigned(y)) => x[a.position] == y[b.position],
+        (Values::String(x), Values::String(y)) => x.get(a.position) == y.get(b.position),
         _ => false,
     }
 }

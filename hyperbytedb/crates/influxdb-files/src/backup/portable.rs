@@ -8,12 +8,12 @@ use chrono::NaiveDateTime;
 use prost::Message;
 use serde::Deserialize;
 
-use super::archive::{Archive, Head};
-use super::{Contents, check_same_server};
-use crate::history::{damaged, modified_at, read};
+use super::archive::{ArchiveHead, ShardArchive};
+use super::{BackupContents, check_same_server};
+use crate::dataset::{metadata_corrupt, modified_at, read};
 use crate::schema::protobuf::PortableData;
 use crate::schema::{self, MetaDb};
-use crate::{Error, Unread, Why};
+use crate::{Error, UnreadPath, UnreadReason};
 
 const MANIFEST: &str = ".manifest";
 
@@ -46,7 +46,7 @@ pub(super) fn has_manifest(names: &[String]) -> bool {
 }
 
 /// Reads the schema of the newest backup, and finds the archives of shards in all that are in the directory.
-pub(super) fn open(directory: &Path, names: &[String]) -> Result<Contents, Error> {
+pub(super) fn open(directory: &Path, names: &[String]) -> Result<BackupContents, Error> {
     let manifests = names.iter().filter(|name| name.ends_with(MANIFEST));
     let manifests = manifests.map(|name| Ok((name, read_manifest(&directory.join(name))?)));
     let manifests: Vec<(&String, Manifest)> = manifests.collect::<Result<_, Error>>()?;
@@ -59,14 +59,14 @@ pub(super) fn open(directory: &Path, names: &[String]) -> Result<Contents, Error
         check_same_server(&meta, read_meta(directory, &manifest.meta), directory)?;
     }
 
-    let mut archives: HashMap<u64, Vec<Archive>> = HashMap::new();
+    let mut archives: HashMap<u64, Vec<ShardArchive>> = HashMap::new();
     let mut listed = HashSet::new();
     for (name, manifest) in &manifests {
         let files = manifest.files.as_deref().unwrap_or_default();
         let heads = files
             .iter()
-            .map(|file| Head::read(&directory.join(&file.file_name)));
-        let heads: Vec<Head> = heads.collect();
+            .map(|file| ArchiveHead::read(&directory.join(&file.file_name)));
+        let heads: Vec<ArchiveHead> = heads.collect();
         let oldest_in_backup = heads
             .iter()
             .filter_map(|head| Some(head.stamp()?.modified))
@@ -74,26 +74,29 @@ pub(super) fn open(directory: &Path, names: &[String]) -> Result<Contents, Error
         let taken_at = taken_at(directory, name)?;
         for (file, head) in files.iter().zip(heads) {
             listed.insert(&file.file_name);
-            archives.entry(file.shard_id).or_default().push(Archive {
-                path: directory.join(&file.file_name),
-                bytes: file.size,
-                backup: (*name).clone(),
-                taken_at,
-                is_with_newest_meta: name == newest_name,
-                follows_gap: false,
-                head,
-                oldest_in_backup,
-            });
+            archives
+                .entry(file.shard_id)
+                .or_default()
+                .push(ShardArchive {
+                    path: directory.join(&file.file_name),
+                    bytes: file.size,
+                    backup_key: (*name).clone(),
+                    taken_at,
+                    is_from_newest_backup: name == newest_name,
+                    follows_gap: false,
+                    head,
+                    oldest_in_backup,
+                });
         }
     }
     let is_unlisted = |name: &&String| name.ends_with(".tar.gz") && !listed.contains(name);
-    let unlisted = names.iter().filter(is_unlisted).map(|name| Unread {
+    let unlisted = names.iter().filter(is_unlisted).map(|name| UnreadPath {
         path: directory.join(name),
-        why: Why::Unlisted,
+        reason: UnreadReason::NotInManifest,
     });
-    let mut unread: Vec<Unread> = unlisted.collect();
-    unread.extend(meta.unknown_parts(&directory.join(&newest.meta.file_name)));
-    Ok(Contents {
+    let mut unread: Vec<UnreadPath> = unlisted.collect();
+    unread.extend(meta.report_unknown_fields(&directory.join(&newest.meta.file_name)));
+    Ok(BackupContents {
         meta,
         meta_taken_at: taken_at(directory, newest_name)?,
         archives,
@@ -103,7 +106,8 @@ pub(super) fn open(directory: &Path, names: &[String]) -> Result<Contents, Error
 }
 
 fn read_manifest(path: &Path) -> Result<Manifest, Error> {
-    let manifest: Manifest = serde_json::from_slice(&read(path)?).map_err(damaged(path))?;
+    let manifest: Manifest =
+        serde_json::from_slice(&read(path)?).map_err(metadata_corrupt(path))?;
     let mut ids = HashSet::new();
     if let Some(file) = manifest
         .files
@@ -111,7 +115,7 @@ fn read_manifest(path: &Path) -> Result<Manifest, Error> {
         .flatten()
         .find(|file| !ids.insert(file.shard_id))
     {
-        return Err(damaged(path)(format!(
+        return Err(metadata_corrupt(path)(format!(
             "it lists shard {} twice",
             file.shard_id
         )));
@@ -123,7 +127,7 @@ fn read_meta(directory: &Path, file: &MetaFile) -> Result<MetaDb, Error> {
     let path = directory.join(&file.file_name);
     let bytes = read(&path)?;
     let data = PortableData::decode(bytes.as_slice())
-        .map_err(damaged(&path))?
+        .map_err(metadata_corrupt(&path))?
         .data;
     if ![data.len(), bytes.len()].contains(&file.size) {
         let reason = format!(
@@ -131,9 +135,9 @@ fn read_meta(directory: &Path, file: &MetaFile) -> Result<MetaDb, Error> {
             data.len(),
             file.size
         );
-        return Err(damaged(&path)(reason));
+        return Err(metadata_corrupt(&path)(reason));
     }
-    schema::read(&data).map_err(damaged(&path))
+    schema::read(&data).map_err(metadata_corrupt(&path))
 }
 
 /// The second in which a backup began, which is the name of its manifest unless someone has renamed it.

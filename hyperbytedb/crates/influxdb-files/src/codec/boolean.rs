@@ -1,17 +1,21 @@
 //! Booleans: their number, then a bit for each, from the high end of each byte.
 
-use super::{only_encoding, take_varint};
-use crate::Reason;
+use super::{strip_header, take_varint};
+use crate::CorruptionKind;
 
 /// Decodes `count` booleans.
-pub(crate) fn decode(bytes: &[u8], count: usize, values: &mut Vec<bool>) -> Result<(), Reason> {
+pub(crate) fn decode(
+    bytes: &[u8],
+    count: usize,
+    values: &mut Vec<bool>,
+) -> Result<(), CorruptionKind> {
     values.clear();
-    let mut rest = only_encoding(bytes)?;
+    let mut rest = strip_header(bytes)?;
     if take_varint(&mut rest)? != count as u64 {
-        return Err(Reason::Count);
+        return Err(CorruptionKind::CountMismatch);
     }
     if rest.len() < count.div_ceil(8) {
-        return Err(Reason::Short);
+        return Err(CorruptionKind::Truncated);
     }
     values.resize(count, false);
     for (values, byte) in values.chunks_mut(8).zip(rest) {
@@ -29,24 +33,30 @@ mod tests {
     use super::*;
     use crate::encode;
 
-    fn decoded(bytes: &[u8], count: usize) -> Result<Vec<bool>, Reason> {
+    fn decoded(bytes: &[u8], count: usize) -> Result<Vec<bool>, CorruptionKind> {
         let mut values = vec![true];
         decode(bytes, count, &mut values).map(|()| values)
     }
 
     #[test]
-    fn the_first_is_the_highest_bit() {
+    fn booleans_decode_from_highest_bit() {
         let values = decoded(&[0x10, 9, 0b1010_0001, 0x80], 9);
         let expected = [true, false, true, false, false, false, false, true, true];
         assert_eq!(values, Ok(expected.to_vec()));
-        assert_eq!(decoded(&[0x10, 9, 0], 9), Err(Reason::Short));
-        assert_eq!(decoded(&[0x10, 9, 0, 0], 8), Err(Reason::Count));
-        assert_eq!(decoded(&[0x20, 9, 0, 0], 9), Err(Reason::Encoding));
+        assert_eq!(decoded(&[0x10, 9, 0], 9), Err(CorruptionKind::Truncated));
+        assert_eq!(
+            decoded(&[0x10, 9, 0, 0], 8),
+            Err(CorruptionKind::CountMismatch)
+        );
+        assert_eq!(
+            decoded(&[0x20, 9, 0, 0], 9),
+            Err(CorruptionKind::InvalidEncoding)
+        );
     }
 
     proptest! {
         #[test]
-        fn booleans_come_back(values in prop::collection::vec(any::<bool>(), 1..100)) {
+        fn booleans_round_trip(values in prop::collection::vec(any::<bool>(), 1..100)) {
             prop_assert_eq!(decoded(&encode::booleans(&values), values.len()), Ok(values));
         }
     }

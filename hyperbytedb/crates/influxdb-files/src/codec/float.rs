@@ -1,84 +1,88 @@
 //! Floats: the bits in which each differs from the one before it, as in Facebook's Gorilla (Pelkonen et al., 2015).
 //! A NaN marks the end, so NaN cannot be stored as a value.
 
-use super::{only_encoding, take_word};
-use crate::Reason;
+use super::{strip_header, take_word};
+use crate::CorruptionKind;
 
 /// The result of Go's `math.NaN()`.
-const END: u64 = 0x7ff8_0000_0000_0001;
+const END_MARKER: u64 = 0x7ff8_0000_0000_0001;
 
 /// Decodes `count` floats.
-pub(crate) fn decode(bytes: &[u8], count: usize, values: &mut Vec<f64>) -> Result<(), Reason> {
+pub(crate) fn decode(
+    bytes: &[u8],
+    count: usize,
+    values: &mut Vec<f64>,
+) -> Result<(), CorruptionKind> {
     values.clear();
-    let mut rest = only_encoding(bytes)?;
+    let mut rest = strip_header(bytes)?;
     let first = take_word(&mut rest)?;
     // The end needs more bits than a value, which has one at least.
     if count > rest.len() * 8 {
-        return Err(Reason::Count);
+        return Err(CorruptionKind::CountMismatch);
     }
-    let mut stream = Stream {
+    let mut decoder = GorillaDecoder {
         bytes: rest,
         position: 0,
         value: first,
-        trailing: 0,
-        size: 64,
+        trailing_zeros: 0,
+        significant_bits: 64,
     };
     values.resize(count, 0.0);
     for slot in values.iter_mut() {
-        if stream.value == END {
-            return Err(Reason::Count);
+        if decoder.value == END_MARKER {
+            return Err(CorruptionKind::CountMismatch);
         }
-        *slot = f64::from_bits(stream.value);
-        stream.advance()?;
+        *slot = f64::from_bits(decoder.value);
+        decoder.advance()?;
     }
-    if stream.position > rest.len() * 8 {
-        Err(Reason::Short)
-    } else if stream.value != END {
-        Err(Reason::Count)
+    if decoder.position > rest.len() * 8 {
+        Err(CorruptionKind::Truncated)
+    } else if decoder.value != END_MARKER {
+        Err(CorruptionKind::CountMismatch)
     } else {
         Ok(())
     }
 }
 
-struct Stream<'a> {
+struct GorillaDecoder<'a> {
     bytes: &'a [u8],
     /// The next bit.
     position: usize,
     value: u64,
     /// How many low bits did not change, and how many above them are stored.
-    trailing: u32,
-    size: u32,
+    trailing_zeros: u32,
+    significant_bits: u32,
 }
 
-impl Stream<'_> {
+impl GorillaDecoder<'_> {
     /// Moves to the next value. After the end of the bytes come zeros, which repeat the value.
     #[inline(always)]
-    fn advance(&mut self) -> Result<(), Reason> {
+    fn advance(&mut self) -> Result<(), CorruptionKind> {
         let bits = self.peek();
         if bits >> 63 == 0 {
             self.position += 1;
             return Ok(());
         }
-        let mut used = 2;
+        let mut header_bits = 2;
         if bits >> 62 == 0b11 {
-            used = 13;
+            header_bits = 13;
             let leading = (bits >> 57) as u32 & 31;
-            self.size = match (bits >> 51) as u32 & 63 {
+            self.significant_bits = match (bits >> 51) as u32 & 63 {
                 0 => 64,
                 size => size,
             };
-            self.trailing = (64 - leading)
-                .checked_sub(self.size)
-                .ok_or(Reason::Encoding)?;
+            self.trailing_zeros = (64 - leading)
+                .checked_sub(self.significant_bits)
+                .ok_or(CorruptionKind::InvalidEncoding)?;
         }
-        self.position += used as usize;
-        let changed = if used + self.size <= 57 {
-            (bits << used) >> (64 - self.size)
+        self.position += header_bits as usize;
+        let xor = if header_bits + self.significant_bits <= 57 {
+            (bits << header_bits) >> (64 - self.significant_bits)
         } else {
-            self.long()
+            self.peek_wide()
         };
-        self.position += self.size as usize;
-        self.value ^= changed << self.trailing;
+        self.position += self.significant_bits as usize;
+        self.value ^= xor << self.trailing_zeros;
         Ok(())
     }
 
@@ -88,21 +92,21 @@ impl Stream<'_> {
         let start = self.position / 8;
         let word = match self.bytes.get(start..start + 8) {
             Some(word) => word.try_into().map_or(0, u64::from_be_bytes),
-            None => self.last(start),
+            None => self.read_tail_word(start),
         };
         word << (self.position % 8)
     }
 
     /// The next `size` bits where they may be more than 57.
-    fn long(&self) -> u64 {
+    fn peek_wide(&self) -> u64 {
         let start = self.position / 8;
         let next = self.bytes.get(start + 8).copied().unwrap_or(0);
         let shift = self.position % 8;
-        (self.peek() | u64::from(next) << shift >> 8) >> (64 - self.size)
+        (self.peek() | u64::from(next) << shift >> 8) >> (64 - self.significant_bits)
     }
 
     #[cold]
-    fn last(&self, start: usize) -> u64 {
+    fn read_tail_word(&self, start: usize) -> u64 {
         let mut word = [0; 8];
         let rest = self.bytes.get(start..).unwrap_or_default();
         word[..rest.len()].copy_from_slice(rest);
@@ -117,18 +121,18 @@ mod tests {
     use super::*;
     use crate::encode;
 
-    fn decoded(bytes: &[u8], count: usize) -> Result<Vec<u64>, Reason> {
+    fn decoded(bytes: &[u8], count: usize) -> Result<Vec<u64>, CorruptionKind> {
         let mut values = vec![7.0];
         decode(bytes, count, &mut values)?;
         Ok(values.into_iter().map(f64::to_bits).collect())
     }
 
     #[test]
-    fn a_stream_made_by_hand_is_read() {
+    fn decodes_known_bit_stream() {
         // 1.0; again; then 2.0, which changes bits 52 to 62; then the end, which changes bits 0 to 62.
         let first = 1.0_f64.to_bits();
         let next = 2.0_f64.to_bits() ^ first;
-        let end = END ^ 2.0_f64.to_bits();
+        let end = END_MARKER ^ 2.0_f64.to_bits();
         let mut bits = format!("0{:02b}{:05b}{:06b}{:011b}", 3, 1, 11, next >> 52);
         bits += &format!("{:02b}{:05b}{:06b}{end:063b}", 3, 1, 63);
         let mut bytes = [&[0x10][..], &first.to_be_bytes()].concat();
@@ -138,14 +142,17 @@ mod tests {
         }
         let values = [1.0, 1.0, 2.0_f64].map(f64::to_bits).to_vec();
         assert_eq!(decoded(&bytes, 3), Ok(values));
-        assert_eq!(decoded(&bytes, 2), Err(Reason::Count));
-        assert_eq!(decoded(&bytes, 4), Err(Reason::Count));
-        assert_eq!(decoded(&bytes[..bytes.len() - 1], 3), Err(Reason::Short));
+        assert_eq!(decoded(&bytes, 2), Err(CorruptionKind::CountMismatch));
+        assert_eq!(decoded(&bytes, 4), Err(CorruptionKind::CountMismatch));
+        assert_eq!(
+            decoded(&bytes[..bytes.len() - 1], 3),
+            Err(CorruptionKind::Truncated)
+        );
     }
 
     proptest! {
         #[test]
-        fn floats_come_back(
+        fn floats_round_trip(
             values in prop_oneof![
                 prop::collection::vec(any::<f64>(), 1..200),
                 prop::collection::vec(prop::num::f64::ANY, 1..200),
@@ -153,7 +160,7 @@ mod tests {
             ]
         ) {
             let bits: Vec<u64> = values.iter().map(|value| value.to_bits()).collect();
-            prop_assume!(!bits.contains(&END));
+            prop_assume!(!bits.contains(&END_MARKER));
             prop_assert_eq!(decoded(&encode::floats(&values), values.len()), Ok(bits));
         }
     }

@@ -1,59 +1,61 @@
 //! simple8b: a word of 64 bits holds as many small numbers as fit. Its four high bits say how many and how wide;
 //! the first number is in the lowest bits.
 
-use super::{MOST_VALUES, words};
-use crate::Reason;
+use super::{MAX_BLOCK_VALUES, words};
+use crate::CorruptionKind;
 
 /// How many numbers a word holds, by its four high bits.
 const COUNTS: [u8; 16] = [240, 120, 60, 30, 20, 15, 12, 10, 8, 7, 6, 5, 4, 3, 2, 1];
 
 /// How many numbers `packed` holds.
-pub(super) fn count(packed: &[u8]) -> Result<usize, Reason> {
+pub(super) fn count(packed: &[u8]) -> Result<usize, CorruptionKind> {
     let count = words(packed)?
         .map(|word| usize::from(COUNTS[(word >> 60) as usize]))
         .sum();
-    if count > MOST_VALUES {
-        return Err(Reason::TooMuch);
+    if count > MAX_BLOCK_VALUES {
+        return Err(CorruptionKind::TooLarge);
     }
     Ok(count)
 }
 
 /// Unpacks the numbers of `packed`, of which there must be as many as `numbers` has room for.
-pub(super) fn unpack(packed: &[u8], numbers: &mut [i64]) -> Result<(), Reason> {
+pub(super) fn unpack(packed: &[u8], numbers: &mut [i64]) -> Result<(), CorruptionKind> {
     let mut rest = numbers;
     for word in words(packed)? {
         let count = usize::from(COUNTS[(word >> 60) as usize]);
-        let (numbers, others) = rest.split_at_mut_checked(count).ok_or(Reason::Count)?;
-        rest = others;
+        let (numbers, tail) = rest
+            .split_at_mut_checked(count)
+            .ok_or(CorruptionKind::CountMismatch)?;
+        rest = tail;
         match word >> 60 {
             // Runs of ones, which take no bits.
             0 | 1 => numbers.fill(1),
-            2 => spread::<60, 1>(word, numbers),
-            3 => spread::<30, 2>(word, numbers),
-            4 => spread::<20, 3>(word, numbers),
-            5 => spread::<15, 4>(word, numbers),
-            6 => spread::<12, 5>(word, numbers),
-            7 => spread::<10, 6>(word, numbers),
-            8 => spread::<8, 7>(word, numbers),
-            9 => spread::<7, 8>(word, numbers),
-            10 => spread::<6, 10>(word, numbers),
-            11 => spread::<5, 12>(word, numbers),
-            12 => spread::<4, 15>(word, numbers),
-            13 => spread::<3, 20>(word, numbers),
-            14 => spread::<2, 30>(word, numbers),
-            _ => spread::<1, 60>(word, numbers),
+            2 => unpack_word::<60, 1>(word, numbers),
+            3 => unpack_word::<30, 2>(word, numbers),
+            4 => unpack_word::<20, 3>(word, numbers),
+            5 => unpack_word::<15, 4>(word, numbers),
+            6 => unpack_word::<12, 5>(word, numbers),
+            7 => unpack_word::<10, 6>(word, numbers),
+            8 => unpack_word::<8, 7>(word, numbers),
+            9 => unpack_word::<7, 8>(word, numbers),
+            10 => unpack_word::<6, 10>(word, numbers),
+            11 => unpack_word::<5, 12>(word, numbers),
+            12 => unpack_word::<4, 15>(word, numbers),
+            13 => unpack_word::<3, 20>(word, numbers),
+            14 => unpack_word::<2, 30>(word, numbers),
+            _ => unpack_word::<1, 60>(word, numbers),
         }
     }
     if rest.is_empty() {
         Ok(())
     } else {
-        Err(Reason::Count)
+        Err(CorruptionKind::CountMismatch)
     }
 }
 
 /// Unpacks `COUNT` numbers of `BITS` bits. Both are constant, so that the compiler unrolls the loop.
 #[inline(always)]
-fn spread<const COUNT: usize, const BITS: usize>(word: u64, numbers: &mut [i64]) {
+fn unpack_word<const COUNT: usize, const BITS: usize>(word: u64, numbers: &mut [i64]) {
     if let Some(numbers) = numbers.first_chunk_mut::<COUNT>() {
         for (index, number) in numbers.iter_mut().enumerate() {
             *number = (word >> (index * BITS) & ((1 << BITS) - 1)) as i64;
@@ -67,7 +69,7 @@ mod tests {
     use crate::encode;
 
     #[test]
-    fn every_width_comes_back() {
+    fn all_bit_widths_round_trip() {
         for bits in 1..=60 {
             let number = |index: u64| (index.wrapping_mul(0x9e37_79b9_7f4a_7c15)) >> (64 - bits);
             let numbers: Vec<u64> = (0..500).map(number).collect();
@@ -76,7 +78,10 @@ mod tests {
             let mut unpacked = vec![0; 500];
             assert_eq!(unpack(&packed, &mut unpacked), Ok(()));
             assert!(unpacked.iter().zip(&numbers).all(|(a, b)| *a as u64 == *b));
-            assert_eq!(unpack(&packed, &mut unpacked[1..]), Err(Reason::Count));
+            assert_eq!(
+                unpack(&packed, &mut unpacked[1..]),
+                Err(CorruptionKind::CountMismatch)
+            );
         }
     }
 
@@ -90,8 +95,8 @@ mod tests {
     }
 
     #[test]
-    fn no_more_is_unpacked_than_a_block_can_hold() {
-        let packed = vec![0; 8 * (MOST_VALUES / 240 + 1)];
-        assert_eq!(count(&packed), Err(Reason::TooMuch));
+    fn count_rejects_more_than_max_block_values() {
+        let packed = vec![0; 8 * (MAX_BLOCK_VALUES / 240 + 1)];
+        assert_eq!(count(&packed), Err(CorruptionKind::TooLarge));
     }
 }

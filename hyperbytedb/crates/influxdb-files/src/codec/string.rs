@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
-use super::{only_encoding, take_varint};
-use crate::text::text;
-use crate::{Reason, Strings};
+use super::{strip_header, take_varint};
+use crate::utf8::lossy_utf8;
+use crate::{CorruptionKind, Strings};
 
 /// The maximum total size of a block's strings: half the range of an offset, so that two blocks fit together.
-pub(crate) const MOST_BYTES: usize = Strings::MOST_BYTES / 2;
+pub(crate) const MAX_BLOCK_BYTES: usize = Strings::MAX_BYTES / 2;
 
 /// Decodes `count` strings with the help of a buffer. Returns how many were not UTF-8.
 pub(crate) fn decode(
@@ -15,47 +15,53 @@ pub(crate) fn decode(
     count: usize,
     buffer: &mut Vec<u8>,
     values: &mut Strings,
-) -> Result<usize, Reason> {
+) -> Result<usize, CorruptionKind> {
     values.clear();
-    let mut rest = decompress(only_encoding(bytes)?, buffer)?;
-    let mut changed = 0;
+    let mut rest = decompress(strip_header(bytes)?, buffer)?;
+    let mut invalid_count = 0;
     while !rest.is_empty() {
         let length = take_varint(&mut rest)?;
-        let length = usize::try_from(length).map_err(|_| Reason::Short)?;
-        let (value, others) = rest.split_at_checked(length).ok_or(Reason::Short)?;
-        rest = others;
-        if values.data.len() + 3 * value.len() > MOST_BYTES {
-            return Err(Reason::TooMuch);
+        let length = usize::try_from(length).map_err(|_| CorruptionKind::Truncated)?;
+        let (value, tail) = rest
+            .split_at_checked(length)
+            .ok_or(CorruptionKind::Truncated)?;
+        rest = tail;
+        if values.data.len() + 3 * value.len() > MAX_BLOCK_BYTES {
+            return Err(CorruptionKind::TooLarge);
         }
-        changed += usize::from(!push(values, value));
+        invalid_count += usize::from(!push(values, value));
     }
     if values.len() == count {
-        Ok(changed)
+        Ok(invalid_count)
     } else {
-        Err(Reason::Count)
+        Err(CorruptionKind::CountMismatch)
     }
 }
 
 /// Appends a string, which may grow to three times its size where it is not UTF-8. Returns whether it was.
 pub(crate) fn push(values: &mut Strings, value: &[u8]) -> bool {
-    let text = text(value);
+    let text = lossy_utf8(value);
     values.push(&text);
     matches!(text, Cow::Borrowed(_))
 }
 
 /// Decompresses raw Snappy. The declared size is trusted only up to the format's maximum ratio: three bytes expand to
 /// at most 64.
-pub(crate) fn decompress<'a>(bytes: &[u8], buffer: &'a mut Vec<u8>) -> Result<&'a [u8], Reason> {
-    let length = snap::raw::decompress_len(bytes).map_err(|_| Reason::Compression)?;
+pub(crate) fn decompress<'a>(
+    bytes: &[u8],
+    buffer: &'a mut Vec<u8>,
+) -> Result<&'a [u8], CorruptionKind> {
+    let length =
+        snap::raw::decompress_len(bytes).map_err(|_| CorruptionKind::DecompressionFailed)?;
     if length > bytes.len().saturating_mul(22) {
-        return Err(Reason::TooMuch);
+        return Err(CorruptionKind::TooLarge);
     }
     if buffer.len() < length {
         buffer.resize(length, 0);
     }
     let length = snap::raw::Decoder::new()
         .decompress(bytes, &mut buffer[..length])
-        .map_err(|_| Reason::Compression)?;
+        .map_err(|_| CorruptionKind::DecompressionFailed)?;
     Ok(&buffer[..length])
 }
 
@@ -66,30 +72,30 @@ mod tests {
     use super::*;
     use crate::encode;
 
-    fn decoded(bytes: &[u8], count: usize) -> Result<(Vec<String>, usize), Reason> {
+    fn decoded(bytes: &[u8], count: usize) -> Result<(Vec<String>, usize), CorruptionKind> {
         let mut values = Strings::default();
-        let changed = decode(bytes, count, &mut Vec::new(), &mut values)?;
+        let invalid_count = decode(bytes, count, &mut Vec::new(), &mut values)?;
         let texts = (0..values.len()).map(|index| values.get(index).to_string());
-        Ok((texts.collect(), changed))
+        Ok((texts.collect(), invalid_count))
     }
 
     #[test]
-    fn wrong_bytes_are_replaced_and_told() {
+    fn invalid_utf8_is_replaced_and_counted() {
         let bytes = encode::strings(&[b"\xff\xc3", b"\xa9a", b"", "°".as_bytes()]);
         let texts = ["\u{fffd}\u{fffd}", "\u{fffd}a", "", "°"].map(str::to_string);
         assert_eq!(decoded(&bytes, 4), Ok((texts.to_vec(), 2)));
-        assert_eq!(decoded(&bytes, 3), Err(Reason::Count));
+        assert_eq!(decoded(&bytes, 3), Err(CorruptionKind::CountMismatch));
     }
 
     #[test]
-    fn a_claimed_size_allocates_nothing() {
-        let claim = [0x10, 0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0];
-        assert_eq!(decoded(&claim, 1), Err(Reason::TooMuch));
+    fn oversized_declared_length_is_rejected() {
+        let oversized = [0x10, 0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0];
+        assert_eq!(decoded(&oversized, 1), Err(CorruptionKind::TooLarge));
     }
 
     proptest! {
         #[test]
-        fn strings_come_back(values in prop::collection::vec(".{0,40}", 1..100)) {
+        fn strings_round_trip(values in prop::collection::vec(".{0,40}", 1..100)) {
             let bytes: Vec<&[u8]> = values.iter().map(String::as_bytes).collect();
             prop_assert_eq!(decoded(&encode::strings(&bytes), values.len()), Ok((values, 0)));
         }

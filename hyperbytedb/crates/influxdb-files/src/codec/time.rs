@@ -1,23 +1,26 @@
 //! Times: nanoseconds since 1970, as differences, which may be divided by a power of ten.
 
-use super::{MOST_VALUES, PACKED, RAW, REPEATED, simple8b, split, take_varint, take_word, words};
-use crate::Reason;
+use super::{
+    MAX_BLOCK_VALUES, PACKED, RAW, RUN_LENGTH, simple8b, split_header, take_varint, take_word,
+    words,
+};
+use crate::CorruptionKind;
 
 /// Decodes the times of a block, which say how many values it has.
-pub(crate) fn decode(bytes: &[u8], times: &mut Vec<i64>) -> Result<(), Reason> {
+pub(crate) fn decode(bytes: &[u8], times: &mut Vec<i64>) -> Result<(), CorruptionKind> {
     times.clear();
-    let (encoding, mut rest) = split(bytes)?;
+    let (encoding, mut rest) = split_header(bytes)?;
     // No more than 10^15 fits into the four bits.
     let scale = 10_u64.pow(u32::from(encoding & 15));
     match encoding >> 4 {
         RAW => {
-            let differences = words(rest)?;
-            if differences.len() > MOST_VALUES {
-                return Err(Reason::TooMuch);
+            let deltas = words(rest)?;
+            if deltas.len() > MAX_BLOCK_VALUES {
+                return Err(CorruptionKind::TooLarge);
             }
             let mut time = 0_u64;
-            times.extend(differences.map(|difference| {
-                time = time.wrapping_add(difference);
+            times.extend(deltas.map(|delta| {
+                time = time.wrapping_add(delta);
                 time as i64
             }));
         }
@@ -31,17 +34,17 @@ pub(crate) fn decode(bytes: &[u8], times: &mut Vec<i64>) -> Result<(), Reason> {
                 *slot = time as i64;
             }
         }
-        REPEATED => {
+        RUN_LENGTH => {
             let first = take_word(&mut rest)?;
-            let difference = take_varint(&mut rest)?.wrapping_mul(scale);
+            let delta = take_varint(&mut rest)?.wrapping_mul(scale);
             let count = take_varint(&mut rest)?;
-            if count > MOST_VALUES as u64 {
-                return Err(Reason::TooMuch);
+            if count > MAX_BLOCK_VALUES as u64 {
+                return Err(CorruptionKind::TooLarge);
             }
-            let time = |index| first.wrapping_add(difference.wrapping_mul(index)) as i64;
+            let time = |index| first.wrapping_add(delta.wrapping_mul(index)) as i64;
             times.extend((0..count).map(time));
         }
-        _ => return Err(Reason::Encoding),
+        _ => return Err(CorruptionKind::InvalidEncoding),
     }
     Ok(())
 }
@@ -53,13 +56,13 @@ mod tests {
     use super::*;
     use crate::encode;
 
-    fn decoded(bytes: &[u8]) -> Result<Vec<i64>, Reason> {
+    fn decoded(bytes: &[u8]) -> Result<Vec<i64>, CorruptionKind> {
         let mut times = vec![7];
         decode(bytes, &mut times).map(|()| times)
     }
 
     #[test]
-    fn each_encoding_is_read() {
+    fn decodes_raw_run_length_and_packed_times() {
         let raw = [&[0][..], &[0; 7], &[5], &[0x80, 0, 0, 0, 0, 0, 0, 0]].concat();
         assert_eq!(decoded(&raw), Ok(vec![5, i64::MIN + 5]));
         // A time each second, 300 of them.
@@ -74,16 +77,16 @@ mod tests {
     }
 
     #[test]
-    fn a_huge_count_allocates_nothing() {
-        let claim = [&[0x20][..], &[0; 8], &[1], &[0xff; 9], &[1]].concat();
-        assert_eq!(decoded(&claim), Err(Reason::TooMuch));
-        assert_eq!(decoded(&[]), Err(Reason::Short));
-        assert_eq!(decoded(&[0x30]), Err(Reason::Encoding));
+    fn decode_rejects_huge_count_and_bad_header() {
+        let oversized = [&[0x20][..], &[0; 8], &[1], &[0xff; 9], &[1]].concat();
+        assert_eq!(decoded(&oversized), Err(CorruptionKind::TooLarge));
+        assert_eq!(decoded(&[]), Err(CorruptionKind::Truncated));
+        assert_eq!(decoded(&[0x30]), Err(CorruptionKind::InvalidEncoding));
     }
 
     proptest! {
         #[test]
-        fn times_come_back(
+        fn times_round_trip(
             first in any::<i64>(),
             steps in prop::collection::vec(prop_oneof![Just(10_000_000_000), 1..5_000_i64, any::<i64>()], 0..600),
             scale in prop::sample::select(vec![1, 1_000, 1_000_000_000]),

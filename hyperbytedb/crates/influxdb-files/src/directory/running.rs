@@ -14,16 +14,16 @@ const DEPTH: usize = 4;
 
 /// The process ID of an `influxd` that has a file below one of `directories` open.
 pub(super) fn find_server(directories: &[&Path]) -> Option<u32> {
-    let open = open_files();
-    if open.is_empty() {
+    let open_files_by_id = open_files();
+    if open_files_by_id.is_empty() {
         return None;
     }
     let mut directories = directories.iter();
-    directories.find_map(|directory| find_owner(directory, DEPTH, &open))
+    directories.find_map(|directory| find_owner(directory, DEPTH, &open_files_by_id))
 }
 
 fn open_files() -> HashMap<FileId, u32> {
-    let mut open = HashMap::new();
+    let mut open_files_by_id = HashMap::new();
     for process in entries(Path::new("/proc")) {
         let Ok(id) = process.file_name().to_string_lossy().parse::<u32>() else {
             continue;
@@ -31,17 +31,17 @@ fn open_files() -> HashMap<FileId, u32> {
         let name = fs::read_to_string(process.path().join("comm"));
         if name.is_ok_and(|name| name.starts_with("influxd")) {
             let files = entries(&process.path().join("fd"));
-            open.extend(files.filter_map(|file| Some((file_id(&file.path())?, id))));
+            open_files_by_id.extend(files.filter_map(|file| Some((file_id(&file.path())?, id))));
         }
     }
-    open
+    open_files_by_id
 }
 
-fn find_owner(path: &Path, depth: usize, open: &HashMap<FileId, u32>) -> Option<u32> {
+fn find_owner(path: &Path, depth: usize, open_files_by_id: &HashMap<FileId, u32>) -> Option<u32> {
     if depth == 0 {
-        return open.get(&file_id(path)?).copied();
+        return open_files_by_id.get(&file_id(path)?).copied();
     }
-    entries(path).find_map(|entry| find_owner(&entry.path(), depth - 1, open))
+    entries(path).find_map(|entry| find_owner(&entry.path(), depth - 1, open_files_by_id))
 }
 
 fn file_id(path: &Path) -> Option<FileId> {

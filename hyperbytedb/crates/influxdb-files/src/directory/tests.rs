@@ -3,25 +3,25 @@ use std::time::{Duration, UNIX_EPOCH};
 use prost::Message;
 
 use super::*;
-use crate::fixtures::{self, DAY, Directory, SECOND, meta, tsm};
+use crate::fixtures::{self, DAY, SECOND, TestDirectory, meta, tsm};
 use crate::{Values, encode};
 
 const TSM: &str = "data/db/autogen/1/000000001-000000001.tsm";
 const WAL: &str = "wal/db/autogen/1/_00001.wal";
 
 /// A server with these shards in `meta.db`, of which the first has a TSM file.
-fn server(shards: &[u64]) -> Directory {
-    let directory = Directory::new();
+fn server(shards: &[u64]) -> TestDirectory {
+    let directory = TestDirectory::new();
     directory.write("meta/meta.db", meta(&[("db", shards)]).encode_to_vec());
     directory.write(TSM, tsm(1, &[1])).write(WAL, "");
     directory
 }
 
 fn wal_entry(value: i64) -> Vec<u8> {
-    encode::log_write("m#!~#v", &[DAY + value % 10], &Values::Integer(vec![value]))
+    encode::wal_write("m#!~#v", &[DAY + value % 10], &Values::Integer(vec![value]))
 }
 
-fn set_modified(directory: &Directory, name: &str, time: i64) {
+fn set_modified(directory: &TestDirectory, name: &str, time: i64) {
     let time = UNIX_EPOCH + Duration::from_nanos(time as u64);
     File::open(directory.path(name))
         .unwrap()
@@ -30,7 +30,7 @@ fn set_modified(directory: &Directory, name: &str, time: i64) {
 }
 
 #[test]
-fn empty_shards_are_listed_and_dropped_ones_are_no_loss() {
+fn empty_shards_are_listed_and_dropped_are_not_losses() {
     let directory = server(&[]);
     let mut data = meta(&[("db", &[1, 2, 3])]);
     data.databases[0].policies[0].shard_groups[2].deleted_at = i64::MAX;
@@ -41,33 +41,39 @@ fn empty_shards_are_listed_and_dropped_ones_are_no_loss() {
     for id in [2, 3, 4] {
         directory.write(&format!("data/db/autogen/{id}/fields.idx"), "");
     }
-    let history = directory.open();
-    let shards: Vec<_> = history.shards.iter().map(fixtures::read).collect();
+    let dataset = directory.open();
+    let shards: Vec<_> = dataset.shards.iter().map(fixtures::read).collect();
     assert_eq!(shards, [(vec![1], vec![]), (vec![], vec![])]);
-    let reasons: Vec<_> = history
+    let reasons: Vec<_> = dataset
         .unread
         .iter()
-        .map(|unread| (unread.why, unread.is_loss()))
+        .map(|unread| (unread.reason, unread.is_loss()))
         .collect();
-    assert_eq!(reasons, [(Why::Expired, false), (Why::Unknown, false)]);
-    assert!(history.is_complete("db", "autogen") && history.warnings.is_empty());
+    assert_eq!(
+        reasons,
+        [
+            (UnreadReason::Expired, false),
+            (UnreadReason::NotInMeta, false)
+        ]
+    );
+    assert!(dataset.is_complete("db", "autogen") && dataset.warnings.is_empty());
 }
 
 #[test]
-fn shard_newer_than_meta_is_a_loss() {
-    let history = server(&[1])
+fn shard_newer_than_meta_is_reported_as_loss() {
+    let dataset = server(&[1])
         .write("data/db/autogen/10/fields.idx", "")
         .open();
-    assert!(history.unread[0].is_loss() && !history.is_complete("db", "autogen"));
+    assert!(dataset.unread[0].is_loss() && !dataset.is_complete("db", "autogen"));
 }
 
 #[test]
-fn partly_missing_shard_yields_damage_and_the_rest() {
+fn partly_missing_shard_yields_corruption_and_rest() {
     let bad = "data/db/autogen/1/000000002-000000001.tsm.bad";
     for (name, reason, values) in [
-        ("wal/db/autogen/1", Reason::WalMissing, vec![1]),
-        ("data/db/autogen/1", Reason::DataMissing, vec![2]),
-        (bad, Reason::Quarantined, vec![1, 2]),
+        ("wal/db/autogen/1", CorruptionKind::WalMissing, vec![1]),
+        ("data/db/autogen/1", CorruptionKind::DataMissing, vec![2]),
+        (bad, CorruptionKind::Quarantined, vec![1, 2]),
     ] {
         let directory = server(&[1]);
         directory.write(WAL, wal_entry(2));
@@ -76,16 +82,16 @@ fn partly_missing_shard_yields_damage_and_the_rest() {
         } else {
             fs::remove_dir_all(directory.path(name)).unwrap();
         }
-        let damage = Damage::of_file(directory.path(name), reason);
+        let corruption = Corruption::for_file(directory.path(name), reason);
         assert_eq!(
             fixtures::read(&directory.open().shards[0]),
-            (values, vec![damage])
+            (values, vec![corruption])
         );
     }
 }
 
 #[test]
-fn shard_with_nothing_readable_is_an_error() {
+fn unreadable_shard_is_error() {
     let directory = server(&[1, 2, 3, 4, 5]);
     directory
         .write("data/db/autogen/3", "b1")
@@ -103,7 +109,7 @@ fn shard_with_nothing_readable_is_an_error() {
 }
 
 #[test]
-fn shard_without_directories_is_empty_only_if_it_was_precreated() {
+fn missing_shard_is_empty_only_if_precreated() {
     let precreated_at = 2 * DAY - 600 * SECOND;
     for (shards, meta_time, parent_time, is_empty) in [
         ([1, 2], precreated_at, DAY, true),
@@ -121,9 +127,9 @@ fn shard_without_directories_is_empty_only_if_it_was_precreated() {
         set_modified(&directory, "wal/db/autogen", parent_time);
         let shard = directory.open().shards.remove(1);
         assert!(!shard.has_files);
-        let pieces = shard.read().map(Iterator::count).ok();
+        let batch_count = shard.read().map(Iterator::count).ok();
         assert_eq!(
-            pieces,
+            batch_count,
             is_empty.then_some(0),
             "{shards:?} {meta_time} {parent_time}"
         );
@@ -131,16 +137,20 @@ fn shard_without_directories_is_empty_only_if_it_was_precreated() {
 }
 
 #[test]
-fn points_outside_of_their_shard_are_reported() {
+fn points_outside_shard_range_are_reported() {
     let directory = server(&[1]);
-    let (values, damages) = fixtures::read(&directory.write(TSM, tsm(2, &[1])).open().shards[0]);
-    assert_eq!((values, damages[0].reason), (vec![1], Reason::OutsideShard));
+    let (values, corruptions) =
+        fixtures::read(&directory.write(TSM, tsm(2, &[1])).open().shards[0]);
+    assert_eq!(
+        (values, corruptions[0].reason),
+        (vec![1], CorruptionKind::OutsideShard)
+    );
 }
 
 #[test]
-fn fingerprint_changes_with_anything_that_changes_points() {
+fn fingerprint_changes_when_points_change() {
     let fingerprint =
-        |directory: &Directory| directory.open().shards[0].read().unwrap().fingerprint();
+        |directory: &TestDirectory| directory.open().shards[0].read().unwrap().fingerprint();
     let original = fingerprint(&server(&[1]));
     assert_eq!(
         original,
@@ -164,7 +174,7 @@ fn fingerprint_changes_with_anything_that_changes_points() {
 }
 
 #[test]
-fn fingerprint_of_a_large_file_includes_its_modification_time() {
+fn large_file_fingerprint_includes_mtime() {
     let times: Vec<i64> = (DAY..DAY + 200_000).collect();
     let noise = |time: &i64| time.wrapping_pow(5);
     let block = |times| {

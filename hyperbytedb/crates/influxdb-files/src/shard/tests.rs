@@ -7,18 +7,18 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::encode::{self, Block};
-use crate::{Column, FieldType, Reason, Values};
+use crate::{Column, CorruptionKind, FieldType, Values};
 
 /// A shard in directories of its own.
-struct Directories(TempDir);
+struct TestShard(TempDir);
 
-impl Directories {
+impl TestShard {
     fn new() -> Self {
-        let own = Self(TempDir::with_prefix("influxdb-files-").expect("a directory"));
+        let shard = Self(TempDir::with_prefix("influxdb-files-").expect("a directory"));
         for name in ["data", "wal"] {
-            fs::create_dir(own.0.path().join(name)).expect("a directory");
+            fs::create_dir(shard.0.path().join(name)).expect("a directory");
         }
-        own
+        shard
     }
 
     /// Writes a file, such as `data/000000001-000000001.tsm`.
@@ -36,22 +36,22 @@ impl Directories {
             end: i64::MAX,
             bytes: 0,
             has_files: true,
-            place: Place::Directories {
+            location: ShardLocation::Directories {
                 data: self.0.path().join("data"),
                 wal: self.0.path().join("wal"),
             },
         }
     }
 
-    fn read(&self) -> (Vec<Rows>, Vec<Damage>) {
-        let (mut all, mut damages) = (Vec::new(), Vec::new());
-        for piece in self.shard().read().expect("a shard") {
-            match piece {
-                Ok(rows) => all.push(rows),
-                Err(damage) => damages.push(damage),
+    fn read(&self) -> (Vec<SeriesRows>, Vec<Corruption>) {
+        let (mut batches, mut corruptions) = (Vec::new(), Vec::new());
+        for batch in self.shard().read().expect("a shard") {
+            match batch {
+                Ok(rows) => batches.push(rows),
+                Err(corruption) => corruptions.push(corruption),
             }
         }
-        (all, damages)
+        (batches, corruptions)
     }
 }
 
@@ -60,14 +60,14 @@ fn integers(values: &[i64]) -> Values {
 }
 
 #[test]
-fn fields_become_rows_and_the_last_write_wins() {
-    let directories = Directories::new();
+fn fields_become_rows_and_last_write_wins() {
+    let directories = TestShard::new();
     let first: &[Block<'_>] = &[
         ("cpu,host=a#!~#idle", &[1, 2, 3], integers(&[10, 20, 30])),
         ("cpu,host=a#!~#user", &[1, 3], Values::Float(vec![0.1, 0.3])),
     ];
     let second: &[Block<'_>] = &[("cpu,host=a#!~#idle", &[2, 4], integers(&[21, 40]))];
-    let log = encode::log_write(
+    let wal = encode::wal_write(
         "cpu,host=a#!~#user",
         &[3, 5],
         &Values::Float(vec![3.3, 5.0]),
@@ -76,8 +76,8 @@ fn fields_become_rows_and_the_last_write_wins() {
         .write("data/000000001-000000002.tsm", &encode::tsm(first))
         .write("data/000000010-000000001.tsm", &encode::tsm(second))
         .write("data/000000011-000000001.tsm.tmp", b"unfinished")
-        .write("wal/_00001.wal", &log);
-    let (rows, damages) = directories.read();
+        .write("wal/_00001.wal", &wal);
+    let (rows, corruptions) = directories.read();
     let idle = Column {
         values: integers(&[10, 21, 30, 40, 0]),
         present: Some(vec![true, true, true, true, false]),
@@ -86,24 +86,24 @@ fn fields_become_rows_and_the_last_write_wins() {
         values: Values::Float(vec![0.1, 0.0, 3.3, 0.0, 5.0]),
         present: Some(vec![true, false, true, false, true]),
     };
-    let expected = Rows {
+    let expected = SeriesRows {
         measurement: "cpu".to_string(),
         tags: vec![("host".to_string(), "a".to_string())],
         times: vec![1, 2, 3, 4, 5],
         fields: vec![("idle".to_string(), idle), ("user".to_string(), user)],
     };
-    assert_eq!((rows, damages), (vec![expected], vec![]));
+    assert_eq!((rows, corruptions), (vec![expected], vec![]));
 }
 
 #[test]
-fn a_field_with_two_types_has_two_columns() {
-    let directories = Directories::new();
+fn field_with_two_types_yields_two_columns() {
+    let directories = TestShard::new();
     let block: Block<'_> = ("m#!~#v", &[1], Values::Float(vec![0.5]));
     directories
         .write("data/000000001-000000001.tsm", &encode::tsm(&[block]))
         .write(
             "wal/_00001.wal",
-            &encode::log_write("m#!~#v", &[1], &integers(&[7])),
+            &encode::wal_write("m#!~#v", &[1], &integers(&[7])),
         );
     let (rows, _) = directories.read();
     let types = |(name, column): &(String, Column)| (name.clone(), column.values.clone());
@@ -114,8 +114,8 @@ fn a_field_with_two_types_has_two_columns() {
 }
 
 #[test]
-fn long_series_come_in_pieces() {
-    let directories = Directories::new();
+fn long_series_is_split_into_batches() {
+    let directories = TestShard::new();
     let times: Vec<i64> = (0..300_000).map(|second| second * 1_000_000_000).collect();
     let mut blocks: Vec<Block<'_>> = Vec::new();
     for field in ["m#!~#a", "m#!~#b"] {
@@ -123,19 +123,19 @@ fn long_series_come_in_pieces() {
         blocks.extend(times.chunks(1000).map(part));
     }
     directories.write("data/000000001-000000001.tsm", &encode::tsm(&blocks));
-    let (rows, damages) = directories.read();
-    assert_eq!(damages, []);
+    let (rows, corruptions) = directories.read();
+    assert_eq!(corruptions, []);
     assert!(rows.iter().all(|rows| rows.times.len() * 2 <= 65_536));
-    let read: Vec<i64> = rows.iter().flat_map(|rows| rows.times.clone()).collect();
-    assert_eq!(read, times);
+    let actual: Vec<i64> = rows.iter().flat_map(|rows| rows.times.clone()).collect();
+    assert_eq!(actual, times);
     for (_, column) in rows.iter().flat_map(|rows| &rows.fields) {
         assert_eq!(column.present, None);
     }
 }
 
 #[test]
-fn blocks_of_one_file_may_overlap() {
-    let directories = Directories::new();
+fn overlapping_blocks_in_one_file_are_merged() {
+    let directories = TestShard::new();
     let blocks: &[Block<'_>] = &[
         ("m#!~#v", &[1, 3, 5], integers(&[1, 3, 5])),
         ("m#!~#v", &[2, 3, 4], integers(&[20, 30, 40])),
@@ -151,147 +151,162 @@ fn blocks_of_one_file_may_overlap() {
 }
 
 #[test]
-fn damage_is_named_and_the_rest_is_read() {
-    let directories = Directories::new();
+fn corruption_is_reported_and_rest_is_read() {
+    let directories = TestShard::new();
     let blocks: &[Block<'_>] = &[
         ("m#!~#a", &[1, 2], integers(&[1, 2])),
         ("m#!~#a", &[3, 4], integers(&[3, 4])),
         ("m#!~#b", &[1], integers(&[1])),
     ];
     let mut file = encode::tsm(blocks);
-    let second = 5 + 4 + encode::block(blocks[0].1, &blocks[0].2).len();
-    file[second + 10] ^= 1;
+    let second_block_offset = 5 + 4 + encode::block(blocks[0].1, &blocks[0].2).len();
+    file[second_block_offset + 10] ^= 1;
     directories
         .write("data/000000001-000000001.tsm", &file)
         .write("data/000000002-000000001.tsm", b"not a TSM file");
-    let (rows, damages) = directories.read();
+    let (rows, corruptions) = directories.read();
     assert_eq!(rows.len(), 1);
     assert_eq!(rows[0].times, [1, 2]);
     let path = |name: &str| directories.0.path().join("data").join(name);
-    let block = Damage {
+    let block_corruption = Corruption {
         file: path("000000001-000000001.tsm"),
         key: "m#!~#a".to_string(),
-        offset: second as u64,
+        offset: second_block_offset as u64,
         times: Some((3, 4)),
-        reason: Reason::Checksum,
+        reason: CorruptionKind::ChecksumMismatch,
     };
-    let other = Damage::of_file(path("000000002-000000001.tsm"), Reason::NotTsm);
-    assert_eq!(damages, [other, block]);
+    let file_corruption =
+        Corruption::for_file(path("000000002-000000001.tsm"), CorruptionKind::NotTsm);
+    assert_eq!(corruptions, [file_corruption, block_corruption]);
 }
 
 #[test]
-fn wrong_text_is_replaced_and_counted() {
-    let directories = Directories::new();
+fn invalid_utf8_is_replaced_and_counted() {
+    let directories = TestShard::new();
     let write = |key: &[u8], time: i64| {
         let name = [&[4], &(key.len() as u16).to_be_bytes()[..], key].concat();
         let value = [&time.to_be_bytes()[..], &[0, 0, 0, 2], b"\xb0C"].concat();
-        encode::log_entry(1, &[&name, &[0, 0, 0, 1][..], &value].concat())
+        encode::wal_entry(1, &[&name, &[0, 0, 0, 1][..], &value].concat())
     };
-    let log = [write(b"m,t=\xb0C#!~#v", 1), write(b"m,t=\xb0C#!~#v", 2)].concat();
-    directories.write("wal/_00001.wal", &log);
-    let (rows, damages) = directories.read();
+    let wal = [write(b"m,t=\xb0C#!~#v", 1), write(b"m,t=\xb0C#!~#v", 2)].concat();
+    directories.write("wal/_00001.wal", &wal);
+    let (rows, corruptions) = directories.read();
     let tags = [("t".to_string(), "\u{fffd}C".to_string())];
     assert_eq!(
         (&rows[0].tags[..], &rows[0].times[..]),
         (&tags[..], &[1, 2][..])
     );
-    let reasons: Vec<Reason> = damages.iter().map(|damage| damage.reason).collect();
-    assert_eq!(reasons, [Reason::Name, Reason::Text(2)]);
+    let reasons: Vec<CorruptionKind> = corruptions
+        .iter()
+        .map(|corruption| corruption.reason)
+        .collect();
+    assert_eq!(
+        reasons,
+        [
+            CorruptionKind::InvalidUtf8Name,
+            CorruptionKind::InvalidUtf8Strings(2)
+        ]
+    );
 }
 
 #[test]
-fn a_file_that_vanishes_is_an_error() {
-    let directories = Directories::new();
+fn vanished_file_is_error() {
+    let directories = TestShard::new();
     let path = directories.0.path().join("data/000000001-000000001.tsm");
     std::os::unix::fs::symlink("nowhere", path).expect("a link");
     let error = directories.shard().read().expect_err("a missing file");
-    assert!(matches!(error, Error::Changing { .. }), "{error}");
+    assert!(
+        matches!(error, Error::ChangedWhileReading { .. }),
+        "{error}"
+    );
 }
 
 /// The writes and deletes of one TSM file or WAL segment.
 #[derive(Debug, Clone)]
-struct Part {
+struct FileSpec {
     /// Values by field, at some of the times below 40.
     fields: [Vec<i64>; 3],
     /// Later deletes from the file.
     deleted: Vec<(usize, Range<i64>)>,
     /// How many values a block has.
-    block: usize,
+    block_size: usize,
 }
 
 const FIELDS: [&str; 3] = ["m,t=1#!~#a", "m,t=1#!~#b", "m,t=2#!~#a"];
 
-fn part() -> impl Strategy<Value = Part> {
+fn any_file_spec() -> impl Strategy<Value = FileSpec> {
     let times = || prop::collection::btree_set(0..40_i64, 0..30);
     let times = || times().prop_map(|times| times.into_iter().collect());
     let range = (0..40_i64, 0..20_i64).prop_map(|(start, length)| start..start + length);
     let deleted = prop::collection::vec((0..FIELDS.len(), range), 0..3);
-    (times(), times(), times(), deleted, 1..12_usize).prop_map(|(a, b, c, deleted, block)| Part {
-        fields: [a, b, c],
-        deleted,
-        block,
+    (times(), times(), times(), deleted, 1..12_usize).prop_map(|(a, b, c, deleted, block_size)| {
+        FileSpec {
+            fields: [a, b, c],
+            deleted,
+            block_size,
+        }
     })
 }
 
 type Model = BTreeMap<(usize, i64), i64>;
 
 /// The values of a file that are not deleted. Each value encodes the file that it was written to.
-fn model(part: &Part, number: usize) -> Model {
+fn model(spec: &FileSpec, file_index: usize) -> Model {
     let mut model = Model::new();
-    for (field, times) in part.fields.iter().enumerate() {
+    for (field, times) in spec.fields.iter().enumerate() {
         model.extend(
             times
                 .iter()
-                .map(|time| ((field, *time), value(number, *time))),
+                .map(|time| ((field, *time), value(file_index, *time))),
         );
     }
-    for (field, range) in &part.deleted {
-        model.retain(|(own, time), _| own != field || !range.contains(time));
+    for (field, range) in &spec.deleted {
+        model.retain(|(key_field, time), _| key_field != field || !range.contains(time));
     }
     model
 }
 
-fn value(number: usize, time: i64) -> i64 {
-    number as i64 * 1000 + time
+fn value(file_index: usize, time: i64) -> i64 {
+    file_index as i64 * 1000 + time
 }
 
-fn write_part(directories: &Directories, part: &Part, number: usize, is_log: bool) {
-    let columns = FIELDS.iter().zip(&part.fields);
+fn write_file(directories: &TestShard, spec: &FileSpec, file_index: usize, is_wal: bool) {
+    let columns = FIELDS.iter().zip(&spec.fields);
     let columns = columns.filter(|(_, times)| !times.is_empty());
     let values = |times: &[i64]| {
         integers(
             &times
                 .iter()
-                .map(|time| value(number, *time))
+                .map(|time| value(file_index, *time))
                 .collect::<Vec<_>>(),
         )
     };
-    let name = format!("{number:09}-000000001");
-    if is_log {
-        let mut log: Vec<u8> = columns
-            .flat_map(|(key, times)| encode::log_write(key, times, &values(times)))
+    let name = format!("{file_index:09}-000000001");
+    if is_wal {
+        let mut wal: Vec<u8> = columns
+            .flat_map(|(key, times)| encode::wal_write(key, times, &values(times)))
             .collect();
-        for (field, range) in part.deleted.iter().filter(|(_, range)| !range.is_empty()) {
-            log.extend(encode::log_delete(
+        for (field, range) in spec.deleted.iter().filter(|(_, range)| !range.is_empty()) {
+            wal.extend(encode::wal_delete(
                 &[FIELDS[*field]],
                 range.start,
                 range.end - 1,
             ));
         }
-        directories.write(&format!("wal/_{number:05}.wal"), &log);
+        directories.write(&format!("wal/_{file_index:05}.wal"), &wal);
         return;
     }
     let blocks: Vec<Block<'_>> = columns
         .flat_map(|(key, times)| {
             times
-                .chunks(part.block)
+                .chunks(spec.block_size)
                 .map(|times| (*key, times, values(times)))
         })
         .collect();
     if !blocks.is_empty() {
         directories.write(&format!("data/{name}.tsm"), &encode::tsm(&blocks));
     }
-    let deleted = part.deleted.iter().filter(|(_, range)| !range.is_empty());
+    let deleted = spec.deleted.iter().filter(|(_, range)| !range.is_empty());
     let deleted = deleted.map(|(field, range)| (FIELDS[*field], range.start, range.end - 1));
     let deleted = encode::tombstones(&deleted.collect::<Vec<_>>());
     directories.write(&format!("data/{name}.tombstone"), &deleted);
@@ -301,19 +316,19 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
     #[test]
-    fn any_order_of_writes_and_deletes_is_merged(files in prop::collection::vec(part(), 0..5), log in part()) {
-        let directories = Directories::new();
+    fn any_order_of_writes_and_deletes_is_merged(files in prop::collection::vec(any_file_spec(), 0..5), wal in any_file_spec()) {
+        let directories = TestShard::new();
         let mut expected = Model::new();
-        for (number, part) in files.iter().enumerate() {
-            write_part(&directories, part, number, false);
-            expected.extend(model(part, number));
+        for (file_index, spec) in files.iter().enumerate() {
+            write_file(&directories, spec, file_index, false);
+            expected.extend(model(spec, file_index));
         }
-        write_part(&directories, &log, files.len(), true);
-        expected.extend(model(&log, files.len()));
+        write_file(&directories, &wal, files.len(), true);
+        expected.extend(model(&wal, files.len()));
 
-        let (rows, damages) = directories.read();
-        prop_assert_eq!(damages, vec![]);
-        let mut read = Model::new();
+        let (rows, corruptions) = directories.read();
+        prop_assert_eq!(corruptions, vec![]);
+        let mut actual = Model::new();
         for rows in rows {
             prop_assert!(rows.times.is_sorted_by(|a, b| a < b));
             for (name, column) in &rows.fields {
@@ -323,11 +338,11 @@ proptest! {
                 let Values::Integer(values) = &column.values else { continue };
                 for (row, time) in rows.times.iter().enumerate() {
                     if column.present.as_ref().is_none_or(|present| present[row]) {
-                        prop_assert_eq!(read.insert((field, *time), values[row]), None);
+                        prop_assert_eq!(actual.insert((field, *time), values[row]), None);
                     }
                 }
             }
         }
-        prop_assert_eq!(read, expected);
+        prop_assert_eq!(actual, expected);
     }
 }

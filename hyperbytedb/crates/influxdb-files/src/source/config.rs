@@ -3,20 +3,20 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::{Error, Options, Source};
+use crate::{Error, FindOptions, InfluxSource};
 
 /// Anything larger is another kind of file, such as an archive.
 const MAX_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
-pub(super) struct Config {
+pub(super) struct InfluxConfig {
     path: PathBuf,
     meta: Option<PathBuf>,
     data: Option<PathBuf>,
     wal: Option<PathBuf>,
 }
 
-impl Config {
+impl InfluxConfig {
     /// Relative directories are taken from the file's directory, since that of the server is not known.
     pub fn read(path: &Path) -> Result<Self, Error> {
         if fs::metadata(path).map_err(Error::read(path))?.len() > MAX_BYTES {
@@ -43,8 +43,8 @@ impl Config {
         let config = Self::read(path)?;
         let resolve = |path: &PathBuf| fs::canonicalize(path).ok();
         let directories: Vec<PathBuf> = directories.iter().filter_map(resolve).collect();
-        let mut named = config.meta.iter().chain(&config.data).filter_map(resolve);
-        if named.any(|directory| directories.contains(&directory)) {
+        let mut configured = config.meta.iter().chain(&config.data).filter_map(resolve);
+        if configured.any(|directory| directories.contains(&directory)) {
             return Ok(config);
         }
         let reason = "neither its [meta] dir nor its [data] dir is the directory to be read";
@@ -52,13 +52,17 @@ impl Config {
     }
 
     /// Directories that the file does not name are looked for in `root`.
-    pub fn into_source(self, root: Option<&Path>, options: &Options) -> Result<Source, Error> {
-        let choose = |named: Option<PathBuf>, name: &str, key: &str| {
-            let directory = named.or_else(|| Some(root?.join(name)));
+    pub fn into_source(
+        self,
+        root: Option<&Path>,
+        options: &FindOptions,
+    ) -> Result<InfluxSource, Error> {
+        let choose = |configured: Option<PathBuf>, name: &str, key: &str| {
+            let directory = configured.or_else(|| Some(root?.join(name)));
             directory.ok_or_else(|| invalid(&self.path, format!("it does not set {key}")))
         };
         let wal = options.wal_dir.clone().or(self.wal);
-        Ok(Source::Directories {
+        Ok(InfluxSource::Directories {
             meta: choose(self.meta, "meta", "[meta] dir")?,
             data: choose(self.data, "data", "[data] dir")?,
             wal: choose(wal, "wal", "[data] wal-dir")?,

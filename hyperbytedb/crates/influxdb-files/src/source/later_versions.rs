@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::Error;
 use crate::backup::file_names;
 
-pub(super) fn refuse(path: &Path) -> Result<(), Error> {
+pub(super) fn reject(path: &Path) -> Result<(), Error> {
     let names = file_names(path)?;
     // The data directory of InfluxDB 3 has a directory for each node.
     let is_node = |name: &String| file_names(&path.join(name)).is_ok_and(|names| is_v3(&names));
@@ -17,7 +17,7 @@ pub(super) fn refuse(path: &Path) -> Result<(), Error> {
         return Ok(());
     };
     let path = path.to_path_buf();
-    Err(Error::LaterVersion { path, version })
+    Err(Error::UnsupportedVersion { path, version })
 }
 
 /// InfluxDB 2 keeps its metadata in a Bolt file, beside the directory `engine` and in each backup.
@@ -30,6 +30,6 @@ fn is_v2(path: &Path, names: &[String]) -> bool {
 }
 
 fn is_v3(names: &[String]) -> bool {
-    let has = |wanted: &[&str]| names.iter().any(|name| wanted.contains(&name.as_str()));
+    let has = |candidates: &[&str]| names.iter().any(|name| candidates.contains(&name.as_str()));
     has(&["catalog", "catalogs"]) && has(&["wal", "dbs", "snapshots"])
 }

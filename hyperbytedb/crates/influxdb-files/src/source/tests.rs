@@ -1,23 +1,23 @@
 use super::*;
-use crate::fixtures::Directory;
+use crate::fixtures::TestDirectory;
 
-fn config(directory: &Directory, [meta, data, wal]: [&str; 3]) -> String {
+fn config(directory: &TestDirectory, [meta, data, wal]: [&str; 3]) -> String {
     let [meta, data, wal] = [meta, data, wal].map(|name| directory.path(name));
     format!("[meta]\n dir = {meta:?}\n[data]\n dir = {data:?}\n wal-dir = {wal:?}\n[[udp]]\n")
 }
 
-fn directories(directory: &Directory, names: [&str; 3]) -> Source {
+fn directories(directory: &TestDirectory, names: [&str; 3]) -> InfluxSource {
     let [meta, data, wal] = names.map(|name| directory.path(name));
-    Source::Directories { meta, data, wal }
+    InfluxSource::Directories { meta, data, wal }
 }
 
-fn find(directory: &Directory, name: &str) -> Result<Source, Error> {
-    Source::find(&directory.path(name), &Options::default())
+fn find(directory: &TestDirectory, name: &str) -> Result<InfluxSource, Error> {
+    InfluxSource::find(&directory.path(name), &FindOptions::default())
 }
 
 #[test]
-fn root_is_found_from_its_three_directories_only() {
-    let directory = Directory::new();
+fn root_is_found_only_from_meta_data_or_wal() {
+    let directory = TestDirectory::new();
     for name in ["meta/meta.db", "data/x", "wal/x", "backup/x"] {
         directory.write(name, "");
     }
@@ -30,8 +30,8 @@ fn root_is_found_from_its_three_directories_only() {
 }
 
 #[test]
-fn config_names_the_directories_and_the_option_overrides_it() {
-    let directory = Directory::new();
+fn config_sets_directories_and_option_overrides_wal() {
+    let directory = TestDirectory::new();
     let names = ["lib/meta", "disk", "ssd"];
     directory.write("lib/meta/meta.db", "").write("disk/x", "");
     directory.write("influxdb.conf", config(&directory, names));
@@ -46,12 +46,12 @@ fn config_names_the_directories_and_the_option_overrides_it() {
         directory.path("other.conf"),
     )
     .unwrap();
-    let options = Options {
+    let options = FindOptions {
         config: Some(directory.path("other.conf")),
         wal_dir: Some(directory.path("moved")),
-        scratch: None,
+        scratch_dir: None,
     };
-    let source = Source::find(&directory.path("lib"), &options).unwrap();
+    let source = InfluxSource::find(&directory.path("lib"), &options).unwrap();
     assert_eq!(
         source,
         directories(&directory, ["lib/meta", "disk", "moved"])
@@ -59,8 +59,8 @@ fn config_names_the_directories_and_the_option_overrides_it() {
 }
 
 #[test]
-fn config_of_the_original_is_not_applied_to_a_copy() {
-    let directory = Directory::new();
+fn config_of_original_is_not_applied_to_copy() {
+    let directory = TestDirectory::new();
     directory
         .write("meta/meta.db", "")
         .write("copy/meta/meta.db", "");
@@ -70,17 +70,17 @@ fn config_of_the_original_is_not_applied_to_a_copy() {
     );
     let expected = directories(&directory, ["copy/meta", "copy/data", "copy/wal"]);
     assert_eq!(find(&directory, "copy").unwrap(), expected);
-    let options = Options {
+    let options = FindOptions {
         config: Some(directory.path("copy/influxdb.conf")),
-        ..Options::default()
+        ..FindOptions::default()
     };
-    let error = Source::find(&directory.path("copy"), &options).unwrap_err();
+    let error = InfluxSource::find(&directory.path("copy"), &options).unwrap_err();
     assert!(matches!(error, Error::Config { .. }), "{error}");
 }
 
 #[test]
-fn invalid_config_is_refused_without_quoting_it() {
-    let directory = Directory::new();
+fn invalid_config_error_does_not_leak_secrets() {
+    let directory = TestDirectory::new();
     for content in ["shared-secret = \"hunter2", "[meta]\ndir = \"meta\""] {
         let error = find(directory.write("x.conf", content), "x.conf").unwrap_err();
         assert!(matches!(error, Error::Config { .. }), "{error}");
@@ -89,23 +89,23 @@ fn invalid_config_is_refused_without_quoting_it() {
 }
 
 #[test]
-fn backup_refuses_options_for_directories() {
-    let directory = Directory::new();
+fn backup_rejects_directory_options() {
+    let directory = TestDirectory::new();
     directory.write("meta.00", "");
     let path = Some(directory.path(""));
     for (wal_dir, config) in [(path.clone(), None), (None, path)] {
-        let options = Options {
+        let options = FindOptions {
             wal_dir,
             config,
-            scratch: None,
+            scratch_dir: None,
         };
-        let error = Source::find(&directory.path(""), &options).unwrap_err();
+        let error = InfluxSource::find(&directory.path(""), &options).unwrap_err();
         assert!(matches!(error, Error::UnusedOption { .. }), "{error}");
     }
 }
 
 #[test]
-fn later_versions_are_refused_by_name() {
+fn later_versions_are_detected_and_rejected() {
     let v2 = ["influxd.bolt", "engine/data/0a1b/autogen/1/fields.idx"];
     let v3 = [
         "node0/catalog/00000000000000000001.catalog",
@@ -128,11 +128,11 @@ fn later_versions_are_refused_by_name() {
         (v3, "", 3),
         (v3, "node0", 3),
     ] {
-        let directory = Directory::new();
+        let directory = TestDirectory::new();
         directory.write(files[0], "").write(files[1], "");
         let error = find(&directory, name).unwrap_err();
         assert!(
-            matches!(error, Error::LaterVersion { version, .. } if version == expected),
+            matches!(error, Error::UnsupportedVersion { version, .. } if version == expected),
             "{error}"
         );
     }

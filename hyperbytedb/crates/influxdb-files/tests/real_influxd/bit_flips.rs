@@ -5,15 +5,15 @@ use std::path::Path;
 
 use rand::RngExt;
 
-use crate::server::{Server, files_below};
-use crate::{Content, MONDAY, WEEK, answered, open_path, read, read_history, seeded_rng};
+use crate::server::{InfluxServer, files_below};
+use crate::{MONDAY, PointMap, WEEK, open_path, query_all_points, read, read_dataset, seeded_rng};
 
 /// For each file of both backups.
-const FLIPS: usize = 150;
+const FLIPS_PER_FILE: usize = 150;
 
 #[test]
-fn flipped_bit_in_a_backup_is_reported_or_harmless() {
-    let server = Server::start();
+fn flipped_bit_in_backup_is_reported_or_harmless() {
+    let server = InfluxServer::start();
     server.query("CREATE DATABASE plant; CREATE USER u WITH PASSWORD 'p'");
     let mut lines = String::new();
     for (week, host, row) in (0..120).map(|index| (index % 2, index / 2 % 6, index / 12)) {
@@ -26,20 +26,20 @@ fn flipped_bit_in_a_backup_is_reported_or_harmless() {
         "DELETE FROM cpu WHERE host = 'h1' AND time < {}",
         MONDAY + 3
     ));
-    let expected = answered(&server);
+    let expected = query_all_points(&server);
     let backups = [
         server.backup("legacy", &["-database", "plant"]),
         server.backup("portable", &["-portable"]),
     ];
 
     let mut rng = seeded_rng();
-    let mut reported = 0;
+    let mut reported_count = 0;
     for backup in &backups {
         assert_eq!(read(backup).0, expected);
         for path in files_below(backup) {
             let original = fs::read(&path).expect("a file");
             let positions = positions_to_flip(&original);
-            for _ in 0..FLIPS {
+            for _ in 0..FLIPS_PER_FILE {
                 let (position, bit) = (
                     positions[rng.random_range(..positions.len())],
                     rng.random_range(0..8),
@@ -51,13 +51,13 @@ fn flipped_bit_in_a_backup_is_reported_or_harmless() {
                     Some(content) => {
                         assert!(content == expected, "{path:?}, byte {position}, bit {bit}")
                     }
-                    None => reported += 1,
+                    None => reported_count += 1,
                 }
             }
             fs::write(&path, original).expect("a file");
         }
     }
-    assert!(reported > FLIPS, "{reported}");
+    assert!(reported_count > FLIPS_PER_FILE, "{reported_count}");
 }
 
 /// All but most of the padding, and the text of keys in a plain archive, over which there is no checksum.
@@ -76,9 +76,9 @@ fn positions_to_flip(file: &[u8]) -> Vec<usize> {
     (0..file.len()).filter(is_chosen).collect()
 }
 
-fn read_unless_reported(backup: &Path) -> Option<Content> {
-    let history = open_path(backup).ok()?;
-    let (content, damages) = read_history(&history).ok()?;
-    let is_loss = history.unread.iter().any(|unread| unread.is_loss());
-    (damages.is_empty() && !is_loss).then_some(content)
+fn read_unless_reported(backup: &Path) -> Option<PointMap> {
+    let dataset = open_path(backup).ok()?;
+    let (content, corruptions) = read_dataset(&dataset).ok()?;
+    let is_loss = dataset.unread.iter().any(|unread| unread.is_loss());
+    (corruptions.is_empty() && !is_loss).then_some(content)
 }

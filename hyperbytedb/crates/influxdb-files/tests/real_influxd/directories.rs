@@ -4,17 +4,17 @@ use std::path::Path;
 
 use chrono::Utc;
 
-use crate::server::{Server, wait_until};
-use crate::{MONDAY, SECOND, answered, compare, open_path, read};
+use crate::server::{InfluxServer, wait_until};
+use crate::{MONDAY, SECOND, assert_same_points, open_path, query_all_points, read};
 
 fn fingerprint(path: &Path) -> String {
-    let history = open_path(path).expect("a dataset");
-    history.shards[0].read().expect("a shard").fingerprint()
+    let dataset = open_path(path).expect("a dataset");
+    dataset.shards[0].read().expect("a shard").fingerprint()
 }
 
 #[test]
-fn backup_matches_its_directory_until_the_server_changes() {
-    let mut server = Server::start();
+fn backup_fingerprint_matches_directory_until_write() {
+    let mut server = InfluxServer::start();
     server.query("CREATE DATABASE plant");
     // Enough noise for a file that is only sampled.
     let point = |row: i64| format!("m v={}i {}\n", row.wrapping_pow(9), MONDAY + row);
@@ -47,7 +47,7 @@ fn backup_matches_its_directory_until_the_server_changes() {
 
 #[test]
 fn precreated_shard_reads_as_empty() {
-    let server = Server::start();
+    let server = InfluxServer::start();
     // Groups are aligned to the year 1. With this duration the current one ends in 10 to 20 minutes.
     let now = Utc::now().timestamp() + 62_135_596_800;
     let ends_soon = |seconds: &i64| (600..1200).contains(&(seconds - now % seconds));
@@ -59,14 +59,14 @@ fn precreated_shard_reads_as_empty() {
     wait_until(|| server.shards().len() == 2);
     // The server may have precreated the group before it made the directories of the first.
     server.query("CREATE DATABASE later");
-    let expected = answered(&server);
+    let expected = query_all_points(&server);
     for path in [
         server.directory(),
         &server.backup("portable", &["-portable"]),
     ] {
-        let history = open_path(path).expect("a dataset");
-        let has_files: Vec<bool> = history.shards.iter().map(|shard| shard.has_files).collect();
-        assert!(has_files == [true, false] && history.is_complete("plant", "autogen"));
-        compare(&read(path).0, &expected);
+        let dataset = open_path(path).expect("a dataset");
+        let has_files: Vec<bool> = dataset.shards.iter().map(|shard| shard.has_files).collect();
+        assert!(has_files == [true, false] && dataset.is_complete("plant", "autogen"));
+        assert_same_points(&read(path).0, &expected);
     }
 }

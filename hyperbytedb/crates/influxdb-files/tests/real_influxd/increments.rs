@@ -3,17 +3,19 @@
 use std::path::Path;
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use influxdb_files::{Error, Reason};
+use influxdb_files::{CorruptionKind, Error};
 use rand::RngExt;
 
-use crate::server::{Server, files_below, wait_until};
-use crate::{MONDAY, WEEK, answered, compare, open_path, read_history, seeded_rng};
+use crate::server::{InfluxServer, files_below, wait_until};
+use crate::{
+    MONDAY, WEEK, assert_same_points, open_path, query_all_points, read_dataset, seeded_rng,
+};
 
 const SHARDS: i64 = 6;
 
 #[test]
-fn increments_with_their_base_equal_the_server() {
-    let server = Server::start();
+fn increments_with_base_match_server() {
+    let server = InfluxServer::start();
     server.query("CREATE DATABASE plant");
     let data = server.directory().join("data/plant/autogen");
     let mut rng = seeded_rng();
@@ -24,11 +26,11 @@ fn increments_with_their_base_equal_the_server() {
                 let first = rng.random_range(0..150);
                 let point = |row| format!("m,h={} v={round}.{row} {}\n", row % 3, start + row);
                 // Backups cannot record that all points of a file were deleted, so each file has one that stays.
-                let kept = format!("kept v=1 {}\n", start + round);
+                let undeleted_point = format!("kept v=1 {}\n", start + round);
                 server.write(
                     "plant",
                     "autogen",
-                    kept + &(first..first + 100).map(point).collect::<String>(),
+                    undeleted_point + &(first..first + 100).map(point).collect::<String>(),
                 );
             }
             if round > 0 && rng.random_bool(0.5) {
@@ -42,28 +44,28 @@ fn increments_with_their_base_equal_the_server() {
         if round % 2 == 0 {
             let is_pending = |file: &Path| {
                 file.extension()
-                    .is_some_and(|kind| kind == "tombstone" || kind == "tmp")
+                    .is_some_and(|extension| extension == "tombstone" || extension == "tmp")
             };
             wait_until(|| !files_below(&data).iter().any(|file| is_pending(file)));
         }
-        let expected = answered(&server);
+        let expected = query_all_points(&server);
         let next_since = last_modified(&data);
         for backup in [
             server.backup("portable", &["-portable", "-since", &since]),
             server.backup("legacy", &["-database", "plant", "-since", &since]),
         ] {
-            let history = open_path(&backup).expect("a dataset");
-            let (content, damages) = read_history(&history).expect("readable shards");
-            assert!(history.is_complete("plant", "autogen"));
-            if damages.is_empty() {
-                compare(&content, &expected);
+            let dataset = open_path(&backup).expect("a dataset");
+            let (content, corruptions) = read_dataset(&dataset).expect("readable shards");
+            assert!(dataset.is_complete("plant", "autogen"));
+            if corruptions.is_empty() {
+                assert_same_points(&content, &expected);
             }
             // Where the files leave it open, only deleted points may come back.
             assert!(
-                damages
+                corruptions
                     .iter()
-                    .all(|damage| damage.reason == Reason::MaybeCompacted),
-                "{damages:?}"
+                    .all(|corruption| corruption.reason == CorruptionKind::MaybeCompacted),
+                "{corruptions:?}"
             );
             for (field, values) in &expected {
                 assert!(
@@ -78,8 +80,8 @@ fn increments_with_their_base_equal_the_server() {
 }
 
 #[test]
-fn backup_of_a_part_is_not_taken_for_the_whole() {
-    let server = Server::start();
+fn partial_backup_is_reported_as_incomplete() {
+    let server = InfluxServer::start();
     server.query("CREATE DATABASE plant");
     let point = |week| format!("m v=1 {}\n", MONDAY + week * WEEK + 1);
     server.write("plant", "autogen", (0..3).map(point).collect::<String>());
@@ -105,10 +107,10 @@ fn backup_of_a_part_is_not_taken_for_the_whole() {
         ),
     ] {
         let backup = server.backup(name, &[&["-portable"], &arguments[..]].concat());
-        let history = open_path(&backup).expect("a dataset");
-        assert!(!history.is_complete("plant", "autogen"), "{name}");
+        let dataset = open_path(&backup).expect("a dataset");
+        assert!(!dataset.is_complete("plant", "autogen"), "{name}");
         assert!(
-            matches!(read_history(&history), Err(Error::ShardMissing { .. })),
+            matches!(read_dataset(&dataset), Err(Error::ShardMissing { .. })),
             "{name}"
         );
     }
@@ -119,7 +121,7 @@ fn last_modified(directory: &Path) -> String {
     let files = files_below(directory);
     let is_saved = |file: &&std::path::PathBuf| {
         file.extension()
-            .is_some_and(|kind| kind == "tsm" || kind == "tombstone")
+            .is_some_and(|extension| extension == "tsm" || extension == "tombstone")
     };
     let times = files
         .iter()

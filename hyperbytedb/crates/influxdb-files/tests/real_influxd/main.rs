@@ -11,15 +11,17 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
-use influxdb_files::{Damage, Error, History, Options, Reason, Rows, Source, Values, open};
+use influxdb_files::{
+    Corruption, CorruptionKind, Dataset, Error, FindOptions, InfluxSource, SeriesRows, Values, open,
+};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use serde_json::Value;
 
-use server::Server;
+use server::InfluxServer;
 
 /// Typed values as text, keyed by database, policy, series and field, then by time.
-type Content = BTreeMap<[String; 4], BTreeMap<i64, String>>;
+type PointMap = BTreeMap<[String; 4], BTreeMap<i64, String>>;
 
 const SECOND: i64 = 1_000_000_000;
 const WEEK: i64 = 7 * 86_400 * SECOND;
@@ -27,44 +29,44 @@ const WEEK: i64 = 7 * 86_400 * SECOND;
 const MONDAY: i64 = 2_800 * WEEK + 4 * 86_400 * SECOND;
 
 #[test]
-fn every_value_of_a_real_influxdb_is_read() {
-    let mut server = Server::start();
+fn all_values_match_real_influxdb() {
+    let mut server = InfluxServer::start();
     server.query(
         "CREATE DATABASE plant; CREATE DATABASE latin; \
         CREATE RETENTION POLICY \"two words\" ON plant DURATION INF REPLICATION 1 SHARD DURATION 1d",
     );
-    server.write("plant", "autogen", dense(0..2_500, 10, 0));
-    server.write("plant", "autogen", unusual());
-    server.write("plant", "two%20words", dense(0..200, 3_600, 7));
+    server.write("plant", "autogen", dense_lines(0..2_500, 10, 0));
+    server.write("plant", "autogen", edge_case_lines());
+    server.write("plant", "two%20words", dense_lines(0..200, 3_600, 7));
     let latin = b"m,t=20\xb0C s=\"\xfc\" 1\nm s=\"\xb0\" 2\n";
     server.write("latin", "autogen", latin);
     // A backup flushes the WAL to TSM files, so later writes go to a second generation.
     server.backup("portable", &["-portable"]);
 
-    server.write("plant", "autogen", dense(1_200..3_500, 10, 1));
+    server.write("plant", "autogen", dense_lines(1_200..3_500, 10, 1));
     delete(&server, 1_000);
-    server.write("plant", "autogen", dense(1_900..1_950, 10, 2));
-    let expected = answered(&server);
+    server.write("plant", "autogen", dense_lines(1_900..1_950, 10, 2));
+    let expected = query_all_points(&server);
     let portable = server.backup("portable", &["-portable"]);
-    compare(&read(&portable).0, &expected);
+    assert_same_points(&read(&portable).0, &expected);
     server.backup("legacy", &["-database", "plant"]);
     let legacy = server.backup("legacy", &["-database", "latin"]);
-    compare(&read(&legacy).0, &expected);
+    assert_same_points(&read(&legacy).0, &expected);
 
     // This stays in the WAL.
-    server.write("plant", "autogen", dense(3_000..4_000, 10, 3));
+    server.write("plant", "autogen", dense_lines(3_000..4_000, 10, 3));
     delete(&server, 3_100);
-    server.write("plant", "autogen", dense(3_190..3_210, 10, 4));
-    let expected = answered(&server);
+    server.write("plant", "autogen", dense_lines(3_190..3_210, 10, 4));
+    let expected = query_all_points(&server);
     server.kill();
     let (content, replaced) = read(server.directory());
-    compare(&content, &expected);
+    assert_same_points(&content, &expected);
     // A tag and two strings.
     assert_eq!(replaced, 3);
 }
 
 /// Points of four series from a Monday on, one in so many seconds. Each round has other values and a field of its own.
-fn dense(rows: Range<i64>, seconds: i64, round: i64) -> String {
+fn dense_lines(rows: Range<i64>, seconds: i64, round: i64) -> String {
     let lines = rows.flat_map(|row| {
         let time = MONDAY + row * seconds * SECOND;
         let (float, integer) = ((row * 37 % 1_000 + round) as f64 / 8.0, row * row + round);
@@ -79,7 +81,7 @@ fn dense(rows: Range<i64>, seconds: i64, round: i64) -> String {
 }
 
 /// Names with escapes, values and times at their limits, and a field whose type differs from shard to shard.
-fn unusual() -> String {
+fn edge_case_lines() -> String {
     let mut lines =
         String::from(r#"°C\,\ a=b\c,k\=\,\ 1=v\=\,\ 1\2,z="q" f\=\,\ "=1,°="\"\\ °",v#!~#w=1i 1"#);
     for (time, float, integer) in [
@@ -108,7 +110,7 @@ fn unusual() -> String {
 
 /// Deletes a hundred points of one series from a row on, the first ones of another, a whole series, and a measurement,
 /// which then comes back with another type.
-fn delete(server: &Server, row: i64) {
+fn delete(server: &InfluxServer, row: i64) {
     let start = MONDAY + row * 10 * SECOND;
     let end = start + 1_000 * SECOND;
     server.query(&format!(
@@ -120,20 +122,20 @@ fn delete(server: &Server, row: i64) {
     server.write("plant", "autogen", point);
 }
 
-fn compare(read: &Content, expected: &Content) {
+fn assert_same_points(actual: &PointMap, expected: &PointMap) {
     assert!(!expected.is_empty());
-    for place in read.keys().chain(expected.keys()) {
-        let (read, expected) = (read.get(place), expected.get(place));
+    for field_key in actual.keys().chain(expected.keys()) {
+        let (actual, expected) = (actual.get(field_key), expected.get(field_key));
         assert!(
-            read == expected,
-            "{place:?}\nread {read:.300?}\nexpected {expected:.300?}"
+            actual == expected,
+            "{field_key:?}\nread {actual:.300?}\nexpected {expected:.300?}"
         );
     }
 }
 
 /// Queries all points from the server.
-fn answered(server: &Server) -> Content {
-    let mut content = Content::new();
+fn query_all_points(server: &InfluxServer) -> PointMap {
+    let mut content = PointMap::new();
     for [database, policy, condition] in server.shards() {
         for series in server.points(&database, &policy, &condition) {
             let text = |value: &Value| value.as_str().expect("a text").to_string();
@@ -146,9 +148,9 @@ fn answered(server: &Server) -> Content {
             for row in series["values"].as_array().expect("rows") {
                 let values = columns.iter().zip(row.as_array().expect("a row"));
                 for (field, value) in values.skip(1).filter(|(_, value)| !value.is_null()) {
-                    let place = [database.clone(), policy.clone(), key.clone(), text(field)];
+                    let field_key = [database.clone(), policy.clone(), key.clone(), text(field)];
                     let time = row[0].as_i64().expect("a time");
-                    let values = content.entry(place).or_default();
+                    let values = content.entry(field_key).or_default();
                     values.insert(time, format!("{value:?}"));
                 }
             }
@@ -162,41 +164,43 @@ fn seeded_rng() -> StdRng {
     StdRng::seed_from_u64(test_support::random::seed_or(1))
 }
 
-fn open_path(path: &Path) -> Result<History, Error> {
-    open(&Source::find(path, &Options::default())?)
+fn open_path(path: &Path) -> Result<Dataset, Error> {
+    open(&InfluxSource::find(path, &FindOptions::default())?)
 }
 
-fn read_history(history: &History) -> Result<(Content, Vec<Damage>), Error> {
-    let (mut content, mut damages) = (Content::new(), Vec::new());
-    for shard in &history.shards {
-        for piece in shard.read()? {
-            match piece {
-                Ok(rows) => add(&mut content, [&shard.database, &shard.policy], rows),
-                Err(damage) => damages.push(damage),
+fn read_dataset(dataset: &Dataset) -> Result<(PointMap, Vec<Corruption>), Error> {
+    let (mut content, mut corruptions) = (PointMap::new(), Vec::new());
+    for shard in &dataset.shards {
+        for batch in shard.read()? {
+            match batch {
+                Ok(rows) => add_rows(&mut content, [&shard.database, &shard.policy], rows),
+                Err(corruption) => corruptions.push(corruption),
             }
         }
     }
-    Ok((content, damages))
+    Ok((content, corruptions))
 }
 
 /// All that is read from intact files, and how many names and strings were not UTF-8.
-fn read(path: &Path) -> (Content, usize) {
-    let history = open_path(path).expect("a dataset");
-    assert_eq!(history.unread, []);
-    let (content, damages) = read_history(&history).expect("readable shards");
-    let replaced = damages.iter().map(|damage| match damage.reason {
-        Reason::Name => 1,
-        Reason::Text(count) => count,
-        _ => panic!("{damage}"),
-    });
+fn read(path: &Path) -> (PointMap, usize) {
+    let dataset = open_path(path).expect("a dataset");
+    assert_eq!(dataset.unread, []);
+    let (content, corruptions) = read_dataset(&dataset).expect("readable shards");
+    let replaced = corruptions
+        .iter()
+        .map(|corruption| match corruption.reason {
+            CorruptionKind::InvalidUtf8Name => 1,
+            CorruptionKind::InvalidUtf8Strings(count) => count,
+            _ => panic!("{corruption}"),
+        });
     (content, replaced.sum())
 }
 
-fn add(content: &mut Content, [database, policy]: [&String; 2], rows: Rows) {
+fn add_rows(content: &mut PointMap, [database, policy]: [&String; 2], rows: SeriesRows) {
     let key = series_key(&rows.measurement, rows.tags);
     for (field, column) in rows.fields {
-        let place = [database.clone(), policy.clone(), key.clone(), field];
-        let values = content.entry(place.clone()).or_default();
+        let field_key = [database.clone(), policy.clone(), key.clone(), field];
+        let values = content.entry(field_key.clone()).or_default();
         for (row, time) in rows.times.iter().enumerate() {
             let value = match &column.values {
                 Values::Float(values) => Value::from(values[row]),
@@ -206,8 +210,8 @@ fn add(content: &mut Content, [database, policy]: [&String; 2], rows: Rows) {
                 Values::String(values) => Value::from(values.get(row)),
             };
             if column.present.as_ref().is_none_or(|present| present[row]) {
-                let before = values.insert(*time, format!("{value:?}"));
-                assert_eq!(before, None, "{place:?} has {time} twice");
+                let previous = values.insert(*time, format!("{value:?}"));
+                assert_eq!(previous, None, "{field_key:?} has {time} twice");
             }
         }
     }

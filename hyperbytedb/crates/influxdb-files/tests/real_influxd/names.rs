@@ -2,19 +2,19 @@
 
 use rand::RngExt;
 
-use crate::server::Server;
-use crate::{MONDAY, answered, compare, read, seeded_rng};
+use crate::server::InfluxServer;
+use crate::{MONDAY, assert_same_points, query_all_points, read, seeded_rng};
 
 #[test]
-fn random_names_are_unescaped_as_influxdb_does() {
-    let server = Server::start();
+fn random_names_unescape_like_influxdb() {
+    let server = InfluxServer::start();
     server.query("CREATE DATABASE plant");
     let mut rng = seeded_rng();
-    let mut name = |more: &[&str]| {
+    let mut name = |extra_parts: &[&str]| {
         let parts = [
             r"\,", r"\ ", r"\=", r"\x", r"\\x", "é", "#", "'", "\"", "\\\"",
         ];
-        let parts = [&parts, more].concat();
+        let parts = [&parts, extra_parts].concat();
         let count = rng.random_range(1..5);
         (0..count)
             .map(|_| parts[rng.random_range(..parts.len())])
@@ -28,10 +28,10 @@ fn random_names_are_unescaped_as_influxdb_does() {
         let line = format!("m{index}{measurement},k{key}=v{value} f{field}=1i {MONDAY}");
         server.write("plant", "autogen", line);
     }
-    let expected = answered(&server);
+    let expected = query_all_points(&server);
     assert_eq!(expected.len(), 150);
-    compare(&read(server.directory()).0, &expected);
-    compare(
+    assert_same_points(&read(server.directory()).0, &expected);
+    assert_same_points(
         &read(&server.backup("portable", &["-portable"])).0,
         &expected,
     );

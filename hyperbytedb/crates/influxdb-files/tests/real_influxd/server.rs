@@ -11,27 +11,31 @@ use chrono::Utc;
 use serde_json::Value;
 use tempfile::TempDir;
 
-pub struct Server {
+pub struct InfluxServer {
     process: Child,
-    http: String,
-    rpc: String,
+    http_address: String,
+    rpc_address: String,
     directory: TempDir,
 }
 
-impl Drop for Server {
+impl Drop for InfluxServer {
     fn drop(&mut self) {
         self.kill();
     }
 }
 
-impl Server {
+impl InfluxServer {
     pub fn start() -> Self {
         let version = Command::new("influxd").arg("version").output();
         version.expect("influxd is not installed: run `scripts/setup tests`");
         let directory = TempDir::with_prefix("influxdb-files-").expect("a directory");
-        let [http, rpc] = free_addresses();
+        let [http_address, rpc_address] = free_addresses();
         let config = directory.path().join("influxdb.conf");
-        fs::write(&config, configuration(directory.path(), &http, &rpc)).expect("a file");
+        fs::write(
+            &config,
+            configuration(directory.path(), &http_address, &rpc_address),
+        )
+        .expect("a file");
         let log = fs::File::create(directory.path().join("log")).expect("a log");
         // A faulty statement once used up all memory of a machine.
         let process = Command::new("prlimit")
@@ -41,15 +45,15 @@ impl Server {
             .stderr(log)
             .spawn()
             .expect("prlimit runs");
-        let own = Self {
+        let server = Self {
             process,
-            http,
-            rpc,
+            http_address,
+            rpc_address,
             directory,
         };
         let deadline = Instant::now() + Duration::from_secs(30);
-        while TcpStream::connect(&own.http).is_err() {
-            let log = || fs::read_to_string(own.directory.path().join("log"));
+        while TcpStream::connect(&server.http_address).is_err() {
+            let log = || fs::read_to_string(server.directory.path().join("log"));
             assert!(
                 Instant::now() < deadline,
                 "InfluxDB did not start: {:?}",
@@ -57,7 +61,7 @@ impl Server {
             );
             std::thread::sleep(Duration::from_millis(10));
         }
-        own
+        server
     }
 
     /// The directory with `meta`, `data` and `wal` in it.
@@ -67,7 +71,7 @@ impl Server {
 
     /// Kills the process, so that its WAL is not flushed to TSM files.
     pub fn kill(&mut self) {
-        let _ended = self.process.kill();
+        let _killed = self.process.kill();
         let _reaped = self.process.wait();
     }
 
@@ -85,12 +89,12 @@ impl Server {
         let encoded = statements.bytes().map(|byte| format!("%{byte:02x}"));
         let encoded: String = encoded.collect();
         let path = format!("/query?db=plant&epoch=ns&q={encoded}");
-        let answer = self.post(&path, format, b"");
-        let answer: Value = match format {
-            "application/json" => serde_json::from_slice(&answer).expect("JSON"),
-            _ => rmp_serde::from_slice(&answer).expect("MessagePack"),
+        let response = self.post(&path, format, b"");
+        let response: Value = match format {
+            "application/json" => serde_json::from_slice(&response).expect("JSON"),
+            _ => rmp_serde::from_slice(&response).expect("MessagePack"),
         };
-        let results = answer["results"].as_array().expect("results");
+        let results = response["results"].as_array().expect("results");
         let error = results.iter().find_map(|result| result.get("error"));
         assert_eq!(error, None, "{statements}");
         let series = results
@@ -102,7 +106,9 @@ impl Server {
     /// For each shard its database, its policy, and a condition for its times.
     pub fn shards(&self) -> Vec<[String; 3]> {
         let databases = self.query("SHOW SHARDS");
-        let shards = databases.iter().filter_map(|all| all["values"].as_array());
+        let shards = databases
+            .iter()
+            .filter_map(|series| series["values"].as_array());
         let shard = |shard: &Value| {
             let text = |column: usize| shard[column].as_str().expect("a text");
             // The first and the last shard that there can be have ends that no statement can name.
@@ -122,7 +128,7 @@ impl Server {
         let measurements = self.query(&format!("SHOW MEASUREMENTS ON {database}"));
         let names = measurements
             .iter()
-            .filter_map(|all| all["values"].as_array());
+            .filter_map(|series| series["values"].as_array());
         let select = |name: &Value| {
             let name = name[0].as_str().expect("a name");
             let name = name.replace('\\', r"\\").replace('"', "\\\"");
@@ -145,7 +151,9 @@ impl Server {
         let manifest = || Utc::now().format("%Y%m%dT%H%M%SZ.manifest").to_string();
         wait_until(|| !path.join(manifest()).exists());
         let mut command = Command::new("influxd");
-        command.args(["backup", "-host", &self.rpc]).args(arguments);
+        command
+            .args(["backup", "-host", &self.rpc_address])
+            .args(arguments);
         let output = command.arg(&path).output().expect("influxd runs");
         assert!(output.status.success(), "{output:?}");
         path
@@ -153,10 +161,10 @@ impl Server {
 
     /// Sends a request of HTTP/1.0, whose response comes in one piece and ends with the connection.
     fn post(&self, path: &str, accept: &str, body: &[u8]) -> Vec<u8> {
-        let mut stream = TcpStream::connect(&self.http).expect("a connection");
+        let mut stream = TcpStream::connect(&self.http_address).expect("a connection");
         let length = body.len();
-        let head = format!("Accept: {accept}\r\nContent-Length: {length}");
-        write!(stream, "POST {path} HTTP/1.0\r\n{head}\r\n\r\n").expect("a head");
+        let headers = format!("Accept: {accept}\r\nContent-Length: {length}");
+        write!(stream, "POST {path} HTTP/1.0\r\n{headers}\r\n\r\n").expect("a head");
         stream.write_all(body).expect("a body");
         let mut response = Vec::new();
         stream.read_to_end(&mut response).expect("a response");

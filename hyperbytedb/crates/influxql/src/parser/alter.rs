@@ -19,10 +19,10 @@ impl Parser<'_> {
     /// `SHOW` has it.
     pub(super) fn parse_alter_measurement(&mut self) -> Result<Statement> {
         let name = self.parse_ident()?;
-        let before = self.parse_optional_database()?;
+        let leading_database = self.parse_optional_database()?;
         let change = self.parse_measurement_change()?;
-        let database = match before {
-            Some(before) => Some(before),
+        let database = match leading_database {
+            Some(leading_database) => Some(leading_database),
             None => self.parse_optional_database()?,
         };
         Ok(Statement::AlterMeasurement(AlterMeasurement {
@@ -49,9 +49,10 @@ impl Parser<'_> {
         self.require(Keyword::Field)?;
         let name = self.parse_ident()?;
         self.require_unreserved("TYPE")?;
-        let mut types = DataType::OF_FIELDS.into_iter();
-        let Some(data_type) = types.find(|own| self.accept_unreserved(own.name())) else {
-            return Err(self.unexpected(&DataType::OF_FIELDS.map(DataType::name)));
+        let mut types = DataType::FIELD_TYPES.into_iter();
+        let Some(data_type) = types.find(|data_type| self.accept_unreserved(data_type.name()))
+        else {
+            return Err(self.unexpected(&DataType::FIELD_TYPES.map(DataType::name)));
         };
         let force = self.accept_unreserved("FORCE");
         Ok(AlterField {

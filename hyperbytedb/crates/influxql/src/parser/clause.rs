@@ -34,9 +34,9 @@ impl Parser<'_> {
             if let Some(regex) = self.parse_regex()? {
                 dimensions.push(Expr::Regex(regex));
             } else {
-                self.takes_months = true;
+                self.allow_months = true;
                 let dimension = self.parse_expr();
-                self.takes_months = false;
+                self.allow_months = false;
                 dimensions.push(dimension?);
                 self.skip_whitespace();
             }
@@ -64,7 +64,7 @@ impl Parser<'_> {
                 self.put_back();
                 let field = self.parse_sort_field()?;
                 if field.name != "time" {
-                    return Err(ParseError::unplaced(UNSUPPORTED));
+                    return Err(ParseError::without_position(UNSUPPORTED));
                 }
                 field
             }
@@ -73,13 +73,13 @@ impl Parser<'_> {
                 return Err(ParseError::unexpected(&lexeme, &expected));
             }
         };
-        let mut further = false;
+        let mut has_more_fields = false;
         while self.accept_token(Token::Comma) {
             self.parse_sort_field()?;
-            further = true;
+            has_more_fields = true;
         }
-        if further {
-            return Err(ParseError::unplaced(UNSUPPORTED));
+        if has_more_fields {
+            return Err(ParseError::without_position(UNSUPPORTED));
         }
         Ok(vec![field])
     }
@@ -91,8 +91,8 @@ impl Parser<'_> {
     }
 
     /// `LIMIT n` and similar clauses; 0 if the keyword does not follow.
-    pub(super) fn parse_optional_count(&mut self, word: Keyword) -> Result<u64> {
-        if !self.accept(word) {
+    pub(super) fn parse_optional_count(&mut self, keyword: Keyword) -> Result<u64> {
+        if !self.accept(keyword) {
             return Ok(0);
         }
         let lexeme = self.next_significant();
@@ -100,8 +100,8 @@ impl Parser<'_> {
             return Err(ParseError::unexpected(&lexeme, &["integer"]));
         }
         if lexeme.text.starts_with('-') {
-            let message = format!("{} must be >= 0", word.text());
-            return Err(ParseError::at(lexeme.position, message));
+            let message = format!("{} must be >= 0", keyword.text());
+            return Err(ParseError::with_position(lexeme.position, message));
         }
         // Numbers beyond 64 bits are capped, as in InfluxDB.
         let count = lexeme.text.parse::<u64>().unwrap_or(u64::MAX);
@@ -128,7 +128,7 @@ impl Parser<'_> {
             }
             Token::Operator(BinaryOp::Eq) => self.parse_ident().map(TagKeyFilter::Eq),
             Token::Operator(BinaryOp::NotEq) => self.parse_ident().map(TagKeyFilter::NotEq),
-            Token::Operator(op) if op.takes_regex() => {
+            Token::Operator(op) if op.expects_regex() => {
                 let regex = self.require_regex()?;
                 Ok(match op {
                     BinaryOp::EqRegex => TagKeyFilter::EqRegex(regex),

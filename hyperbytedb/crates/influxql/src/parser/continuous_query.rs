@@ -37,9 +37,9 @@ impl Parser<'_> {
         };
         self.require(Keyword::Begin)?;
         self.require(Keyword::Select)?;
-        let select = self.parse_select(select::Target::Required)?;
+        let select = self.parse_select(select::IntoClause::Required)?;
         let interval = select.group_by_period();
-        if select.has_call() && !interval.is_ok_and(|interval| interval.mean() > 0) {
+        if select.has_call() && !interval.is_ok_and(|interval| interval.mean_nanos() > 0) {
             // The error position is that of the last token of the `SELECT`.
             self.put_back();
             self.put_back();
@@ -65,16 +65,16 @@ impl Parser<'_> {
     /// `[EVERY duration] [FOR duration]`, at least one of them.
     fn parse_resample(&mut self) -> Result<(Option<Period>, Option<Period>)> {
         let every = self.parse_resample_term(Keyword::Every)?;
-        let span = self.parse_resample_term(Keyword::For)?;
-        if every.is_none() && span.is_none() {
+        let resample_for = self.parse_resample_term(Keyword::For)?;
+        if every.is_none() && resample_for.is_none() {
             let lexeme = self.next_significant();
             return Err(ParseError::unexpected(&lexeme, &["EVERY", "FOR"]));
         }
-        Ok((every, span))
+        Ok((every, resample_for))
     }
 
-    fn parse_resample_term(&mut self, word: Keyword) -> Result<Option<Period>> {
-        if !self.accept(word) {
+    fn parse_resample_term(&mut self, keyword: Keyword) -> Result<Option<Period>> {
+        if !self.accept(keyword) {
             return Ok(None);
         }
         let lexeme = self.next_significant();
@@ -82,9 +82,9 @@ impl Parser<'_> {
             return Err(ParseError::unexpected(&lexeme, &["duration"]));
         }
         let period = Period::parse(&lexeme.text)
-            .map_err(|error| ParseError::at(lexeme.position, error.to_string()))?;
+            .map_err(|error| ParseError::with_position(lexeme.position, error.to_string()))?;
         // InfluxDB treats 0 as absent.
-        Ok(Some(period).filter(|period| period.mean() != 0))
+        Ok(Some(period).filter(|period| period.mean_nanos() != 0))
     }
 }
 
@@ -93,14 +93,16 @@ fn check_resample(create: &CreateContinuousQuery) -> Result<()> {
     let interval = create
         .select
         .group_by_period()
-        .map_err(|error| ParseError::unplaced(error.to_string()))?;
+        .map_err(|error| ParseError::without_position(error.to_string()))?;
     let minimum = create
         .resample_every
         .map_or(interval, |every| every.longer(interval));
     match create.resample_for {
-        Some(span) if minimum.mean() > span.mean() => Err(ParseError::unplaced(format!(
-            "FOR duration must be >= GROUP BY time duration: must be a minimum of {minimum}, got {span}"
-        ))),
+        Some(resample_for) if minimum.mean_nanos() > resample_for.mean_nanos() => {
+            Err(ParseError::without_position(format!(
+                "FOR duration must be >= GROUP BY time duration: must be a minimum of {minimum}, got {resample_for}"
+            )))
+        }
         _ => Ok(()),
     }
 }

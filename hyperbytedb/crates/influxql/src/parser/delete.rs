@@ -14,8 +14,8 @@ impl Parser<'_> {
         self.parse_delete_series(false).map(Statement::DropSeries)
     }
 
-    /// `[FROM …] [WHERE …]`, at least one of them. With `takes_policy`, measurements may name their retention policy.
-    fn parse_delete_series(&mut self, takes_policy: bool) -> Result<DeleteSeries> {
+    /// `[FROM …] [WHERE …]`, at least one of them. With `allow_policy`, measurements may name their retention policy.
+    fn parse_delete_series(&mut self, allow_policy: bool) -> Result<DeleteSeries> {
         let lexeme = self.next_significant();
         let sources = if lexeme.token == Token::Word(Keyword::From) {
             self.parse_sources(false)?
@@ -23,7 +23,7 @@ impl Parser<'_> {
             self.put_back();
             Vec::new()
         };
-        check_unqualified(&sources, takes_policy)?;
+        check_unqualified(&sources, allow_policy)?;
         let condition = self.parse_optional_condition()?;
         if sources.is_empty() && condition.is_none() {
             return Err(ParseError::unexpected(&lexeme, &["FROM", "WHERE"]));
@@ -33,7 +33,7 @@ impl Parser<'_> {
 }
 
 /// Both statements apply to the request's database, and to all of its retention policies unless one is named.
-fn check_unqualified(sources: &[Source], takes_policy: bool) -> Result<()> {
+fn check_unqualified(sources: &[Source], allow_policy: bool) -> Result<()> {
     let mut message = None;
     for source in sources {
         let Source::Measurement(measurement) = source else {
@@ -42,12 +42,12 @@ fn check_unqualified(sources: &[Source], takes_policy: bool) -> Result<()> {
         if measurement.database.is_some() {
             message = Some("database not supported");
         }
-        if measurement.retention_policy.is_some() && !takes_policy {
+        if measurement.retention_policy.is_some() && !allow_policy {
             message = Some("retention policy not supported");
         }
     }
     match message {
-        Some(message) => Err(ParseError::at(Position::default(), message)),
+        Some(message) => Err(ParseError::with_position(Position::default(), message)),
         None => Ok(()),
     }
 }

@@ -13,9 +13,9 @@ pub enum ParseError {
         position: Position,
     },
     #[error("{message} at {position}")]
-    At { message: String, position: Position },
+    WithPosition { message: String, position: Position },
     #[error("{0}")]
-    Unplaced(String),
+    WithoutPosition(String),
     #[error(
         "invalid operator {operator} in SELECT clause at {position}; operator is intended for WHERE clause"
     )]
@@ -41,28 +41,28 @@ impl ParseError {
     pub fn position(&self) -> Option<Position> {
         match self {
             ParseError::Unexpected { position, .. }
-            | ParseError::At { position, .. }
+            | ParseError::WithPosition { position, .. }
             | ParseError::ConditionInSelect { position, .. } => Some(*position),
-            ParseError::Unplaced(_) => None,
+            ParseError::WithoutPosition(_) => None,
         }
     }
 
     pub(super) fn unexpected(lexeme: &Lexeme, expected: &[&str]) -> Self {
         ParseError::Unexpected {
-            found: lexeme.found().to_string(),
+            found: lexeme.display_text().to_string(),
             expected: expected.iter().map(ToString::to_string).collect(),
             position: lexeme.position,
         }
     }
 
-    pub(super) fn at(position: Position, message: impl Into<String>) -> Self {
-        ParseError::At {
+    pub(super) fn with_position(position: Position, message: impl Into<String>) -> Self {
+        ParseError::WithPosition {
             message: message.into(),
             position,
         }
     }
 
-    pub(super) fn unplaced(message: impl Into<String>) -> Self {
-        ParseError::Unplaced(message.into())
+    pub(super) fn without_position(message: impl Into<String>) -> Self {
+        ParseError::WithoutPosition(message.into())
     }
 }

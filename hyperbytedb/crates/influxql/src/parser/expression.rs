@@ -2,7 +2,7 @@
 
 use super::{ParseError, Parser, Result, source};
 use crate::ast::{BinaryOp, DataType, Expr, WildcardKind};
-use crate::chain::{DEPTH_MAX, Sized, balance};
+use crate::chain::{ExprWithDepth, MAX_EXPR_DEPTH, balance};
 use crate::duration::{parse_duration, parse_months};
 use crate::lexer::Lexeme;
 use crate::regex::check_regex;
@@ -10,26 +10,26 @@ use crate::token::{Keyword, Token};
 
 impl Parser<'_> {
     pub(super) fn parse_expr(&mut self) -> Result<Expr> {
-        self.parse_sized_expr().map(|sized| sized.expr)
+        self.parse_expr_with_depth().map(|parsed| parsed.expr)
     }
 
     /// Parses one chain of operands and operators. `AND` and `OR` are collected and balanced at the end; other
     /// operators are folded from the left immediately.
-    fn parse_sized_expr(&mut self) -> Result<Sized> {
-        let mut chain = Chain::default();
+    fn parse_expr_with_depth(&mut self) -> Result<ExprWithDepth> {
+        let mut chain = OperatorChain::default();
         let mut operand = self.parse_operand()?;
         loop {
             let lexeme = self.next_significant();
             let Token::Operator(op) = lexeme.token else {
                 self.put_back();
-                return chain.finish(operand).checked(&lexeme);
+                return chain.finish(operand).check_depth(&lexeme);
             };
             chain.push(operand, op);
-            chain.depth_so_far().checked(&lexeme)?;
-            operand = if op.takes_regex() {
-                Sized::leaf(Expr::Regex(self.require_regex()?))
+            chain.current_depth().check_limit(&lexeme)?;
+            operand = if op.expects_regex() {
+                ExprWithDepth::leaf(Expr::Regex(self.require_regex()?))
             } else {
-                guard_product(self.parse_operand()?, op)
+                parenthesise_product(self.parse_operand()?, op)
             };
         }
     }
@@ -44,37 +44,38 @@ impl Parser<'_> {
         }
     }
 
-    fn parse_operand(&mut self) -> Result<Sized> {
+    fn parse_operand(&mut self) -> Result<ExprWithDepth> {
         let lexeme = self.next_significant();
         match lexeme.token {
             Token::LeftParen => {
-                let inner = self.nested(DEPTH_MAX, Self::parse_sized_expr)?;
+                let inner = self.parse_nested(MAX_EXPR_DEPTH, Self::parse_expr_with_depth)?;
                 self.require_token(Token::RightParen)?;
-                Ok(inner.within(|expr| Expr::Paren(Box::new(expr))))
+                Ok(inner.wrap(|expr| Expr::Paren(Box::new(expr))))
             }
             Token::Ident => {
                 if self.next().token == Token::LeftParen {
-                    return self.nested(DEPTH_MAX, |parser| parser.parse_call(&lexeme.text));
+                    return self
+                        .parse_nested(MAX_EXPR_DEPTH, |parser| parser.parse_call(&lexeme.text));
                 }
                 self.put_back();
                 self.put_back();
-                self.parse_reference().map(Sized::leaf)
+                self.parse_reference().map(ExprWithDepth::leaf)
             }
             Token::Word(Keyword::Distinct) => self.parse_distinct(),
-            Token::Operator(BinaryOp::Mul) => self.parse_wildcard().map(Sized::leaf),
+            Token::Operator(BinaryOp::Mul) => self.parse_wildcard().map(ExprWithDepth::leaf),
             Token::Operator(BinaryOp::Add) => self.parse_signed(1),
             Token::Operator(BinaryOp::Sub) => self.parse_signed(-1),
-            Token::BoundParameter => Err(unbound(&lexeme)),
-            Token::Duration if self.takes_months => match parse_months(&lexeme.text) {
-                Some(months) => Ok(Sized::leaf(Expr::Months(months))),
-                None => literal(lexeme).map(Sized::leaf),
+            Token::BoundParameter => Err(unbound_parameter_error(&lexeme)),
+            Token::Duration if self.allow_months => match parse_months(&lexeme.text) {
+                Some(months) => Ok(ExprWithDepth::leaf(Expr::Months(months))),
+                None => parse_literal(lexeme).map(ExprWithDepth::leaf),
             },
-            _ => literal(lexeme).map(Sized::leaf),
+            _ => parse_literal(lexeme).map(ExprWithDepth::leaf),
         }
     }
 
     /// Parses the operand after a sign. Literals include the sign; any other operand is multiplied by -1.
-    fn parse_signed(&mut self, sign: i64) -> Result<Sized> {
+    fn parse_signed(&mut self, sign: i64) -> Result<ExprWithDepth> {
         let lexeme = self.next_significant();
         if !matches!(
             lexeme.token,
@@ -86,22 +87,24 @@ impl Parser<'_> {
         self.put_back();
         let operand = self.parse_operand()?;
         Ok(match &operand.expr {
-            Expr::Number(value) => Sized::leaf(Expr::Number(value * sign as f64)),
-            Expr::Integer(value) => Sized::leaf(Expr::Integer(value.wrapping_mul(sign))),
-            Expr::Duration(value) => Sized::leaf(Expr::Duration(value.wrapping_mul(sign))),
-            Expr::Unsigned(value) if sign < 0 => Sized::leaf(negated(*value)?),
+            Expr::Number(value) => ExprWithDepth::leaf(Expr::Number(value * sign as f64)),
+            Expr::Integer(value) => ExprWithDepth::leaf(Expr::Integer(value.wrapping_mul(sign))),
+            Expr::Duration(value) => ExprWithDepth::leaf(Expr::Duration(value.wrapping_mul(sign))),
+            Expr::Unsigned(value) if sign < 0 => ExprWithDepth::leaf(negate_unsigned(*value)?),
             Expr::Unsigned(_) => operand,
-            _ => Sized::leaf(Expr::Integer(sign)).joined(BinaryOp::Mul, operand),
+            _ => ExprWithDepth::leaf(Expr::Integer(sign)).join(BinaryOp::Mul, operand),
         })
     }
 
-    fn parse_distinct(&mut self) -> Result<Sized> {
+    fn parse_distinct(&mut self) -> Result<ExprWithDepth> {
         let lexeme = self.next();
         match lexeme.token {
-            Token::LeftParen => self.nested(DEPTH_MAX, |parser| parser.parse_call("distinct")),
+            Token::LeftParen => {
+                self.parse_nested(MAX_EXPR_DEPTH, |parser| parser.parse_call("distinct"))
+            }
             Token::Whitespace => self
                 .parse_ident()
-                .map(|name| Sized::leaf(Expr::Distinct(name))),
+                .map(|name| ExprWithDepth::leaf(Expr::Distinct(name))),
             _ => Err(ParseError::unexpected(&lexeme, &["(", "identifier"])),
         }
     }
@@ -155,7 +158,7 @@ impl Parser<'_> {
     }
 
     /// Parses the arguments of a call after its opening parenthesis.
-    fn parse_call(&mut self, name: &str) -> Result<Sized> {
+    fn parse_call(&mut self, name: &str) -> Result<ExprWithDepth> {
         let mut args = Vec::new();
         let mut depth = 0;
         loop {
@@ -168,7 +171,7 @@ impl Parser<'_> {
                     }
                     self.put_back();
                 }
-                let arg = self.parse_sized_expr()?;
+                let arg = self.parse_expr_with_depth()?;
                 depth = depth.max(arg.depth);
                 args.push(arg.expr);
             }
@@ -182,7 +185,7 @@ impl Parser<'_> {
             break;
         }
         let name = name.to_lowercase();
-        Ok(Sized {
+        Ok(ExprWithDepth {
             expr: Expr::Call { name, args },
             depth: depth + 1,
         })
@@ -208,12 +211,12 @@ impl Parser<'_> {
         }
         let lexeme = self.next_regex();
         match lexeme.token {
-            Token::Regex => checked_regex(lexeme).map(Some),
-            Token::BadEscape => Err(ParseError::at(
+            Token::Regex => validate_regex(lexeme).map(Some),
+            Token::BadEscape => Err(ParseError::with_position(
                 lexeme.position,
                 format!("bad escape: {}", lexeme.text),
             )),
-            Token::BadRegex => Err(ParseError::at(
+            Token::BadRegex => Err(ParseError::with_position(
                 lexeme.position,
                 format!("bad regex: {}", lexeme.text),
             )),
@@ -224,15 +227,15 @@ impl Parser<'_> {
 
 /// The operands and operators parsed so far. Each level waits for the next operand.
 #[derive(Default)]
-struct Chain {
+struct OperatorChain {
     /// The operands of comparisons and arithmetic, in ascending order of precedence.
-    tight: Vec<(Sized, BinaryOp)>,
-    conjuncts: Vec<Sized>,
-    disjuncts: Vec<Sized>,
+    operand_stack: Vec<(ExprWithDepth, BinaryOp)>,
+    conjuncts: Vec<ExprWithDepth>,
+    disjuncts: Vec<ExprWithDepth>,
 }
 
-impl Chain {
-    fn push(&mut self, operand: Sized, op: BinaryOp) {
+impl OperatorChain {
+    fn push(&mut self, operand: ExprWithDepth, op: BinaryOp) {
         let folded = self.fold(operand, op.precedence());
         match op {
             BinaryOp::And => self.conjuncts.push(folded),
@@ -240,11 +243,11 @@ impl Chain {
                 let conjunction = self.take_conjunction(folded);
                 self.disjuncts.push(conjunction);
             }
-            _ => self.tight.push((folded, op)),
+            _ => self.operand_stack.push((folded, op)),
         }
     }
 
-    fn finish(mut self, operand: Sized) -> Sized {
+    fn finish(mut self, operand: ExprWithDepth) -> ExprWithDepth {
         let folded = self.fold(operand, 0);
         let conjunction = self.take_conjunction(folded);
         let mut disjuncts = self.disjuncts;
@@ -253,91 +256,109 @@ impl Chain {
     }
 
     /// Joins all operands to the left of `operand` whose operators have at least the given precedence.
-    fn fold(&mut self, mut operand: Sized, precedence: u8) -> Sized {
-        while let Some((left, op)) = self.tight.pop_if(|(_, op)| op.precedence() >= precedence) {
-            operand = left.joined(op, operand);
+    fn fold(&mut self, mut operand: ExprWithDepth, precedence: u8) -> ExprWithDepth {
+        while let Some((left, op)) = self
+            .operand_stack
+            .pop_if(|(_, op)| op.precedence() >= precedence)
+        {
+            operand = left.join(op, operand);
         }
         operand
     }
 
-    fn take_conjunction(&mut self, last: Sized) -> Sized {
+    fn take_conjunction(&mut self, last: ExprWithDepth) -> ExprWithDepth {
         let mut conjuncts = std::mem::take(&mut self.conjuncts);
         conjuncts.push(last);
         balance(BinaryOp::And, conjuncts)
     }
 
     /// The depth of the operand that grows with the chain, so that the parser can reject it early.
-    fn depth_so_far(&self) -> Depth {
-        Depth(self.tight.last().map_or(0, |(operand, _)| operand.depth))
+    fn current_depth(&self) -> ExprDepth {
+        ExprDepth(
+            self.operand_stack
+                .last()
+                .map_or(0, |(operand, _)| operand.depth),
+        )
     }
 }
 
-struct Depth(usize);
+struct ExprDepth(usize);
 
-impl Depth {
-    fn checked(self, lexeme: &Lexeme) -> Result<()> {
-        if self.0 <= DEPTH_MAX {
+impl ExprDepth {
+    fn check_limit(self, lexeme: &Lexeme) -> Result<()> {
+        if self.0 <= MAX_EXPR_DEPTH {
             return Ok(());
         }
-        let message = format!("expression is more than {DEPTH_MAX} operators deep");
-        Err(ParseError::at(lexeme.position, message))
+        let message = format!("expression is more than {MAX_EXPR_DEPTH} operators deep");
+        Err(ParseError::with_position(lexeme.position, message))
     }
 }
 
-impl Sized {
-    fn checked(self, lexeme: &Lexeme) -> Result<Sized> {
-        Depth(self.depth).checked(lexeme)?;
+impl ExprWithDepth {
+    fn check_depth(self, lexeme: &Lexeme) -> Result<ExprWithDepth> {
+        ExprDepth(self.depth).check_limit(lexeme)?;
         Ok(self)
     }
 }
 
 /// Puts parentheses around a product: `a / -b` means `a / (-1 * b)`, and the printed text would mean something else
 /// without them.
-fn guard_product(operand: Sized, op: BinaryOp) -> Sized {
+fn parenthesise_product(operand: ExprWithDepth, op: BinaryOp) -> ExprWithDepth {
     if op.precedence() == BinaryOp::Mul.precedence() && matches!(operand.expr, Expr::Binary { .. })
     {
-        operand.within(|expr| Expr::Paren(Box::new(expr)))
+        operand.wrap(|expr| Expr::Paren(Box::new(expr)))
     } else {
         operand
     }
 }
 
 /// The error of an unbound parameter. The parser only sees parameters without a valid value.
-fn unbound(lexeme: &Lexeme) -> ParseError {
+fn unbound_parameter_error(lexeme: &Lexeme) -> ParseError {
     let name = lexeme.text.strip_prefix('$').unwrap_or(&lexeme.text);
-    ParseError::unplaced(if name.is_empty() {
+    ParseError::without_position(if name.is_empty() {
         "empty bound parameter".to_string()
     } else {
         format!("missing parameter: {name}")
     })
 }
 
-fn negated(value: u64) -> Result<Expr> {
+fn negate_unsigned(value: u64) -> Result<Expr> {
     if value == i64::MIN.unsigned_abs() {
         return Ok(Expr::Integer(i64::MIN));
     }
     let message = format!("constant -{value} underflows int64");
-    Err(ParseError::unplaced(message))
+    Err(ParseError::without_position(message))
 }
 
-fn literal(lexeme: Lexeme) -> Result<Expr> {
+fn parse_literal(lexeme: Lexeme) -> Result<Expr> {
     let position = lexeme.position;
     Ok(match lexeme.token {
         Token::String => Expr::String(lexeme.text),
         Token::True => Expr::Boolean(true),
         Token::False => Expr::Boolean(false),
-        Token::Regex => Expr::Regex(checked_regex(lexeme)?),
+        Token::Regex => Expr::Regex(validate_regex(lexeme)?),
         Token::Number => match lexeme.text.parse::<f64>() {
             Ok(value) if value.is_finite() => Expr::Number(value),
-            _ => return Err(ParseError::at(position, "unable to parse number")),
+            _ => {
+                return Err(ParseError::with_position(
+                    position,
+                    "unable to parse number",
+                ));
+            }
         },
         Token::Integer => match (lexeme.text.parse(), lexeme.text.parse()) {
             (Ok(value), _) => Expr::Integer(value),
             (_, Ok(value)) => Expr::Unsigned(value),
-            _ => return Err(ParseError::at(position, "unable to parse integer")),
+            _ => {
+                return Err(ParseError::with_position(
+                    position,
+                    "unable to parse integer",
+                ));
+            }
         },
         Token::Duration => Expr::Duration(
-            parse_duration(&lexeme.text).map_err(|e| ParseError::unplaced(e.to_string()))?,
+            parse_duration(&lexeme.text)
+                .map_err(|e| ParseError::without_position(e.to_string()))?,
         ),
         _ => {
             let expected = ["identifier", "string", "number", "bool"];
@@ -346,9 +367,12 @@ fn literal(lexeme: Lexeme) -> Result<Expr> {
     })
 }
 
-fn checked_regex(lexeme: Lexeme) -> Result<String> {
+fn validate_regex(lexeme: Lexeme) -> Result<String> {
     match check_regex(&lexeme.text) {
         Ok(()) => Ok(lexeme.text),
-        Err(error) => Err(ParseError::at(lexeme.position, error.to_string())),
+        Err(error) => Err(ParseError::with_position(
+            lexeme.position,
+            error.to_string(),
+        )),
     }
 }

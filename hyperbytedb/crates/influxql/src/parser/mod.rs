@@ -24,13 +24,13 @@ use continuous_query::BACKFILL;
 pub use error::ParseError;
 
 use crate::ast::{Expr, Query, Statement};
-use crate::depth::deeper;
+use crate::depth::ensure_stack;
 use crate::lexer::{Lexeme, Lexer};
 use crate::params::{ParamValue, Params};
 use crate::token::{Keyword, Token};
 
 /// The maximum nesting of subqueries.
-pub const SUBQUERIES_MAX: usize = 100;
+pub const MAX_SUBQUERY_DEPTH: usize = 100;
 
 type Result<T> = std::result::Result<T, ParseError>;
 
@@ -85,17 +85,17 @@ pub fn parse_expr(text: &str) -> Result<Expr> {
 }
 
 /// The number of tokens by which the cursor can move back, plus one.
-const HISTORY: usize = 4;
+const HISTORY_SIZE: usize = 4;
 
 struct Parser<'a> {
     lexer: Lexer,
     params: &'a Params,
-    history: [Lexeme; HISTORY],
-    latest: usize,
-    pending: usize,
-    nesting: usize,
+    history: [Lexeme; HISTORY_SIZE],
+    latest_index: usize,
+    put_back_count: usize,
+    nesting_depth: usize,
     /// True within `GROUP BY`, the only place for calendar months.
-    takes_months: bool,
+    allow_months: bool,
 }
 
 impl<'a> Parser<'a> {
@@ -104,10 +104,10 @@ impl<'a> Parser<'a> {
             lexer: Lexer::new(text),
             params,
             history: std::array::from_fn(|_| Lexeme::default()),
-            latest: 0,
-            pending: 0,
-            nesting: 0,
-            takes_months: false,
+            latest_index: 0,
+            put_back_count: 0,
+            nesting_depth: 0,
+            allow_months: false,
         }
     }
 
@@ -117,11 +117,11 @@ impl<'a> Parser<'a> {
         }
         let lexeme = self.next_significant();
         let Token::Word(word) = lexeme.token else {
-            return Err(ParseError::unexpected(&lexeme, STATEMENTS));
+            return Err(ParseError::unexpected(&lexeme, STATEMENT_KEYWORDS));
         };
         match word {
             Keyword::Select => {
-                let select = self.parse_select(select::Target::Optional)?;
+                let select = self.parse_select(select::IntoClause::Optional)?;
                 Ok(Statement::Select(Box::new(select)))
             }
             Keyword::Delete => self.parse_delete(),
@@ -134,7 +134,7 @@ impl<'a> Parser<'a> {
             Keyword::Alter => self.parse_alter(),
             Keyword::Set => self.parse_set_password(),
             Keyword::Kill => self.parse_kill(),
-            _ => Err(ParseError::unexpected(&lexeme, STATEMENTS)),
+            _ => Err(ParseError::unexpected(&lexeme, STATEMENT_KEYWORDS)),
         }
     }
 
@@ -168,7 +168,7 @@ impl<'a> Parser<'a> {
     fn parse_drop(&mut self) -> Result<Statement> {
         let lexeme = self.next_significant();
         let Token::Word(word) = lexeme.token else {
-            return Err(ParseError::unexpected(&lexeme, DROPS));
+            return Err(ParseError::unexpected(&lexeme, DROP_KEYWORDS));
         };
         Ok(match word {
             Keyword::Continuous => {
@@ -195,7 +195,7 @@ impl<'a> Parser<'a> {
             Keyword::User => Statement::DropUser {
                 name: self.parse_ident()?,
             },
-            _ => return Err(ParseError::unexpected(&lexeme, DROPS)),
+            _ => return Err(ParseError::unexpected(&lexeme, DROP_KEYWORDS)),
         })
     }
 
@@ -244,13 +244,13 @@ impl<'a> Parser<'a> {
     }
 
     fn fetch(&mut self, scan: fn(&mut Lexer) -> Lexeme) -> Lexeme {
-        if self.pending > 0 {
-            self.pending -= 1;
+        if self.put_back_count > 0 {
+            self.put_back_count -= 1;
         } else {
-            self.latest = (self.latest + 1) % HISTORY;
-            self.history[self.latest] = scan(&mut self.lexer);
+            self.latest_index = (self.latest_index + 1) % HISTORY_SIZE;
+            self.history[self.latest_index] = scan(&mut self.lexer);
         }
-        let index = (self.latest + HISTORY - self.pending) % HISTORY;
+        let index = (self.latest_index + HISTORY_SIZE - self.put_back_count) % HISTORY_SIZE;
         let mut lexeme = self.history[index].clone();
         if lexeme.token == Token::BoundParameter
             && let Some((token, text)) = self.param(&lexeme).map(ParamValue::lexeme)
@@ -276,7 +276,7 @@ impl<'a> Parser<'a> {
 
     /// Puts the last token back.
     fn put_back(&mut self) {
-        self.pending = (self.pending + 1).min(HISTORY - 1);
+        self.put_back_count = (self.put_back_count + 1).min(HISTORY_SIZE - 1);
     }
 
     fn skip_whitespace(&mut self) {
@@ -287,11 +287,11 @@ impl<'a> Parser<'a> {
 
     /// Consumes the next token if it is the given one.
     fn accept_token(&mut self, token: Token) -> bool {
-        let found = self.next_significant().token == token;
-        if !found {
+        let matched = self.next_significant().token == token;
+        if !matched {
             self.put_back();
         }
-        found
+        matched
     }
 
     fn accept(&mut self, word: Keyword) -> bool {
@@ -301,11 +301,11 @@ impl<'a> Parser<'a> {
     /// Consumes a word that is a keyword only in this position.
     fn accept_unreserved(&mut self, word: &str) -> bool {
         let lexeme = self.next_significant();
-        let found = lexeme.token == Token::Ident && lexeme.text.eq_ignore_ascii_case(word);
-        if !found {
+        let matched = lexeme.token == Token::Ident && lexeme.text.eq_ignore_ascii_case(word);
+        if !matched {
             self.put_back();
         }
-        found
+        matched
     }
 
     fn require_token(&mut self, token: Token) -> Result<()> {
@@ -345,7 +345,7 @@ impl<'a> Parser<'a> {
             return Err(ParseError::unexpected(&lexeme, &["integer"]));
         }
         lexeme.text.parse().map_err(|_| {
-            ParseError::at(
+            ParseError::with_position(
                 lexeme.position,
                 format!(
                     "strconv.ParseUint: parsing {:?}: value out of range",
@@ -355,20 +355,20 @@ impl<'a> Parser<'a> {
         })
     }
 
-    /// Parses a production one level deeper and fails beyond `levels`.
-    fn nested<T>(
+    /// Parses a production one level deeper and fails beyond `max_depth`.
+    fn parse_nested<T>(
         &mut self,
-        levels: usize,
+        max_depth: usize,
         parse: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        if self.nesting >= levels {
+        if self.nesting_depth >= max_depth {
             let position = self.next_significant().position;
-            let message = format!("nested more than {levels} levels deep");
-            return Err(ParseError::at(position, message));
+            let message = format!("nested more than {max_depth} levels deep");
+            return Err(ParseError::with_position(position, message));
         }
-        self.nesting += 1;
-        let parsed = deeper(|| parse(self));
-        self.nesting -= 1;
+        self.nesting_depth += 1;
+        let parsed = ensure_stack(|| parse(self));
+        self.nesting_depth -= 1;
         parsed
     }
 }
@@ -378,12 +378,12 @@ fn non_empty(name: String) -> Option<String> {
     Some(name).filter(|name| !name.is_empty())
 }
 
-const STATEMENTS: &[&str] = &[
+const STATEMENT_KEYWORDS: &[&str] = &[
     "SELECT", "DELETE", "SHOW", "CREATE", "DROP", "EXPLAIN", "GRANT", "REVOKE", "ALTER", "SET",
     "KILL",
 ];
 
-const DROPS: &[&str] = &[
+const DROP_KEYWORDS: &[&str] = &[
     "CONTINUOUS",
     "DATABASE",
     "MEASUREMENT",

@@ -10,7 +10,7 @@ use crate::token::{Keyword, Token};
 
 const FUTURE: &str = "FUTURE";
 const PAST: &str = "PAST";
-const REPLICATION_MAX: u64 = i32::MAX as u64;
+const MAX_REPLICATION: u64 = i32::MAX as u64;
 
 /// An option of `ALTER RETENTION POLICY`.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -24,7 +24,7 @@ enum PolicyOption {
 }
 
 impl PolicyOption {
-    fn of(lexeme: &Lexeme) -> Option<Self> {
+    fn from_lexeme(lexeme: &Lexeme) -> Option<Self> {
         Some(match lexeme.token {
             Token::Word(Keyword::Duration) => PolicyOption::Duration,
             Token::Word(Keyword::Replication) => PolicyOption::Replication,
@@ -52,7 +52,7 @@ impl Parser<'_> {
     pub(super) fn parse_create_database(&mut self) -> Result<Statement> {
         let name = self.parse_ident()?;
         let policy = if self.accept(Keyword::With) {
-            Some(self.parse_first_policy()?)
+            Some(self.parse_initial_policy()?)
         } else {
             None
         };
@@ -60,13 +60,13 @@ impl Parser<'_> {
     }
 
     /// The options of `CREATE DATABASE … WITH`, in their fixed order.
-    fn parse_first_policy(&mut self) -> Result<PolicyOptions> {
+    fn parse_initial_policy(&mut self) -> Result<PolicyOptions> {
         let lexeme = self.next_significant();
-        let starts = match PolicyOption::of(&lexeme) {
+        let is_valid_start = match PolicyOption::from_lexeme(&lexeme) {
             Some(option) => option != PolicyOption::Default,
             None => lexeme.token == Token::Word(Keyword::Name),
         };
-        if !starts {
+        if !is_valid_start {
             let expected = ["DURATION", "NAME", "REPLICATION", "SHARD", FUTURE, PAST];
             return Err(ParseError::unexpected(&lexeme, &expected));
         }
@@ -125,7 +125,7 @@ impl Parser<'_> {
         let mut seen = Vec::new();
         loop {
             let lexeme = self.next_significant();
-            let Some(option) = PolicyOption::of(&lexeme) else {
+            let Some(option) = PolicyOption::from_lexeme(&lexeme) else {
                 if seen.is_empty() {
                     let expected = ["DURATION", "REPLICATION", "SHARD", "DEFAULT", FUTURE, PAST];
                     return Err(ParseError::unexpected(&lexeme, &expected));
@@ -135,7 +135,7 @@ impl Parser<'_> {
             };
             if seen.contains(&option) {
                 let message = format!("found duplicate {} option", option.name());
-                return Err(ParseError::at(lexeme.position, message));
+                return Err(ParseError::with_position(lexeme.position, message));
             }
             seen.push(option);
             self.parse_alter_option(option, &mut alter)?;
@@ -181,7 +181,7 @@ impl Parser<'_> {
         let lexeme = self.next_significant();
         if lexeme.token == Token::Word(Keyword::Inf) {
             let message = "invalid duration INF for shard duration";
-            return Err(ParseError::at(lexeme.position, message));
+            return Err(ParseError::with_position(lexeme.position, message));
         }
         self.put_back();
         self.parse_duration()
@@ -193,7 +193,7 @@ impl Parser<'_> {
         match lexeme.token {
             Token::Word(Keyword::Inf) => Ok(0),
             Token::Duration => parse_duration(&lexeme.text)
-                .map_err(|error| ParseError::at(lexeme.position, error.to_string())),
+                .map_err(|error| ParseError::with_position(lexeme.position, error.to_string())),
             _ => Err(ParseError::unexpected(&lexeme, &["duration"])),
         }
     }
@@ -209,10 +209,10 @@ impl Parser<'_> {
                 lexeme.text
             ),
             Ok(value) => match u64::try_from(value) {
-                Ok(value @ 1..=REPLICATION_MAX) => return Ok(value),
-                _ => format!("invalid value {value}: must be 1 <= n <= {REPLICATION_MAX}"),
+                Ok(value @ 1..=MAX_REPLICATION) => return Ok(value),
+                _ => format!("invalid value {value}: must be 1 <= n <= {MAX_REPLICATION}"),
             },
         };
-        Err(ParseError::at(lexeme.position, message))
+        Err(ParseError::with_position(lexeme.position, message))
     }
 }

@@ -5,13 +5,13 @@ use crate::ast::{
     BinaryOp, Expr, Field, Fill, FillNumber, Measurement, MeasurementName, SelectStatement,
     Statement,
 };
-use crate::depth::deeper;
+use crate::depth::ensure_stack;
 use crate::time_literal::find_zone;
 use crate::token::{Keyword, Token};
 
 /// Whether the `INTO` clause is mandatory.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Target {
+pub(super) enum IntoClause {
     Required,
     Optional,
 }
@@ -22,7 +22,7 @@ impl Parser<'_> {
         let analyze = self.accept(Keyword::Analyze);
         self.accept_unreserved("VERBOSE");
         self.require(Keyword::Select)?;
-        let select = self.parse_select(Target::Optional)?;
+        let select = self.parse_select(IntoClause::Optional)?;
         Ok(Statement::Explain {
             select: Box::new(select),
             analyze,
@@ -30,9 +30,9 @@ impl Parser<'_> {
     }
 
     /// Parses a statement after the keyword `SELECT`.
-    pub(super) fn parse_select(&mut self, target: Target) -> Result<SelectStatement> {
+    pub(super) fn parse_select(&mut self, into_clause: IntoClause) -> Result<SelectStatement> {
         let fields = self.parse_fields()?;
-        let target = self.parse_target(target)?;
+        let target = self.parse_target(into_clause)?;
         self.require(Keyword::From)?;
         Ok(SelectStatement {
             fields,
@@ -54,16 +54,16 @@ impl Parser<'_> {
         let mut fields = Vec::new();
         loop {
             let expr = self.parse_field_expr()?;
-            let is_named = self.accept(Keyword::As);
-            let keeps_names = is_named && self.accept_token(Token::Operator(BinaryOp::Mul));
-            let alias = match is_named && !keeps_names {
+            let has_alias = self.accept(Keyword::As);
+            let keep_field_names = has_alias && self.accept_token(Token::Operator(BinaryOp::Mul));
+            let alias = match has_alias && !keep_field_names {
                 true => super::non_empty(self.parse_ident()?),
                 false => None,
             };
             fields.push(Field {
                 expr,
                 alias,
-                keeps_names,
+                keep_field_names,
             });
             self.skip_whitespace();
             if self.next().token != Token::Comma {
@@ -80,17 +80,17 @@ impl Parser<'_> {
         let position = self.next_significant().position;
         self.put_back();
         let expr = self.parse_expr()?;
-        match last_condition(&expr) {
+        match last_condition_operator(&expr) {
             Some(operator) => Err(ParseError::ConditionInSelect { operator, position }),
             None => Ok(expr),
         }
     }
 
     /// `INTO [[database.]retention_policy.](name|:MEASUREMENT)`.
-    fn parse_target(&mut self, target: Target) -> Result<Option<Measurement>> {
+    fn parse_target(&mut self, into_clause: IntoClause) -> Result<Option<Measurement>> {
         let lexeme = self.next_significant();
         if lexeme.token != Token::Word(Keyword::Into) {
-            if target == Target::Required {
+            if into_clause == IntoClause::Required {
                 return Err(ParseError::unexpected(&lexeme, &["INTO"]));
             }
             self.put_back();
@@ -101,7 +101,7 @@ impl Parser<'_> {
             self.require_token(Token::Colon)?;
             self.require(Keyword::Measurement)?;
             let name = MeasurementName::BackReference;
-            return Ok(Some(source::qualified(&segments, name)));
+            return Ok(Some(source::qualified_measurement(&segments, name)));
         }
         let mut measurement = source::named_measurement(&segments);
         // An empty name means the name of the source, as in InfluxDB.
@@ -113,11 +113,11 @@ impl Parser<'_> {
 
     /// Returns true if a call of the given function follows.
     fn at_call(&mut self, name: &str) -> bool {
-        let found = self.accept_unreserved(name);
-        if found {
+        let matched = self.accept_unreserved(name);
+        if matched {
             self.put_back();
         }
-        found
+        matched
     }
 
     fn parse_fill(&mut self) -> Result<Fill> {
@@ -126,11 +126,11 @@ impl Parser<'_> {
         }
         let expr = self.parse_expr()?;
         let Expr::Call { args, .. } = &expr else {
-            return Err(ParseError::unplaced("fill must be a function call"));
+            return Err(ParseError::without_position("fill must be a function call"));
         };
         let [option] = args.as_slice() else {
             let message = "fill requires an argument, e.g.: 0, null, none, previous, linear";
-            return Err(ParseError::unplaced(message));
+            return Err(ParseError::without_position(message));
         };
         match option {
             Expr::Integer(value) => return Ok(Fill::Number(FillNumber::Integer(*value))),
@@ -144,7 +144,9 @@ impl Parser<'_> {
             },
             _ => {}
         }
-        Err(ParseError::unplaced("expected number argument in fill()"))
+        Err(ParseError::without_position(
+            "expected number argument in fill()",
+        ))
     }
 
     fn parse_timezone(&mut self) -> Result<Option<String>> {
@@ -153,17 +155,21 @@ impl Parser<'_> {
         }
         let expr = self.parse_expr()?;
         let Expr::Call { args, .. } = &expr else {
-            return Err(ParseError::unplaced("tz must be a function call"));
+            return Err(ParseError::without_position("tz must be a function call"));
         };
         let [zone] = args.as_slice() else {
-            return Err(ParseError::unplaced("tz requires exactly one argument"));
+            return Err(ParseError::without_position(
+                "tz requires exactly one argument",
+            ));
         };
         let Expr::String(name) = zone else {
-            return Err(ParseError::unplaced("expected string argument in tz()"));
+            return Err(ParseError::without_position(
+                "expected string argument in tz()",
+            ));
         };
         match find_zone(name) {
             Some(zone) => Ok(Some(zone.name().to_string())),
-            None => Err(ParseError::unplaced(format!(
+            None => Err(ParseError::without_position(format!(
                 "unable to find time zone {name}"
             ))),
         }
@@ -171,14 +177,16 @@ impl Parser<'_> {
 }
 
 /// The operator in InfluxDB's error message: the last of several adjacent conditions, the outermost of nested ones.
-fn last_condition(expr: &Expr) -> Option<&'static str> {
+fn last_condition_operator(expr: &Expr) -> Option<&'static str> {
     match expr {
         Expr::Binary { op, .. } if op.is_condition() => Some(op.symbol()),
         Expr::Binary { lhs, rhs, .. } => {
-            deeper(|| last_condition(rhs).or_else(|| last_condition(lhs)))
+            ensure_stack(|| last_condition_operator(rhs).or_else(|| last_condition_operator(lhs)))
         }
-        Expr::Call { args, .. } => deeper(|| args.iter().rev().find_map(last_condition)),
-        Expr::Paren(inner) => deeper(|| last_condition(inner)),
+        Expr::Call { args, .. } => {
+            ensure_stack(|| args.iter().rev().find_map(last_condition_operator))
+        }
+        Expr::Paren(inner) => ensure_stack(|| last_condition_operator(inner)),
         _ => None,
     }
 }

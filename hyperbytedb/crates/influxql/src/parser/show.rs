@@ -2,12 +2,12 @@
 
 use super::{ParseError, Parser, Result, non_empty};
 use crate::ast::{
-    BinaryOp, Show, ShowCardinality, ShowMeasurements, ShowTagKeys, ShowTagValues,
+    BinaryOp, ShowCardinality, ShowClauses, ShowMeasurements, ShowTagKeys, ShowTagValues,
     ShowTagValuesCardinality, Statement, TagKeyFilter,
 };
 use crate::token::{Keyword, Token};
 
-const SHOWS: &[&str] = &[
+const SHOW_KEYWORDS: &[&str] = &[
     "CONTINUOUS",
     "DATABASES",
     "DIAGNOSTICS",
@@ -33,7 +33,7 @@ impl Parser<'_> {
         }
         let lexeme = self.next_significant();
         let Token::Word(word) = lexeme.token else {
-            return Err(ParseError::unexpected(&lexeme, SHOWS));
+            return Err(ParseError::unexpected(&lexeme, SHOW_KEYWORDS));
         };
         Ok(match word {
             Keyword::Continuous => {
@@ -72,7 +72,7 @@ impl Parser<'_> {
             Keyword::Subscriptions => Statement::ShowSubscriptions,
             Keyword::Tag => self.parse_show_tag()?,
             Keyword::Users => Statement::ShowUsers,
-            _ => return Err(ParseError::unexpected(&lexeme, SHOWS)),
+            _ => return Err(ParseError::unexpected(&lexeme, SHOW_KEYWORDS)),
         })
     }
 
@@ -93,7 +93,7 @@ impl Parser<'_> {
                 let show = self.parse_cardinality(exact)?;
                 Ok(Statement::ShowFieldKeyCardinality(show))
             }
-            Token::Word(Keyword::Keys) => Ok(Statement::ShowFieldKeys(Show {
+            Token::Word(Keyword::Keys) => Ok(Statement::ShowFieldKeys(ShowClauses {
                 database: self.parse_optional_database()?,
                 sources: self.parse_optional_from()?,
                 condition: None,
@@ -153,14 +153,14 @@ impl Parser<'_> {
         }
         let database = self.parse_optional_database()?;
         let sources = self.parse_optional_from()?;
-        let show = self.parse_show_rest(database, sources)?;
+        let show = self.parse_show_tail(database, sources)?;
         Ok(Statement::ShowSeries(show))
     }
 
     fn parse_cardinality(&mut self, exact: bool) -> Result<ShowCardinality> {
         let database = self.parse_optional_database()?;
         let sources = self.parse_optional_from()?;
-        self.parse_cardinality_rest(ShowCardinality {
+        self.parse_cardinality_tail(ShowCardinality {
             exact,
             database,
             sources,
@@ -169,7 +169,7 @@ impl Parser<'_> {
     }
 
     /// Parses the clauses from `WHERE` on.
-    fn parse_cardinality_rest(&mut self, start: ShowCardinality) -> Result<ShowCardinality> {
+    fn parse_cardinality_tail(&mut self, partial: ShowCardinality) -> Result<ShowCardinality> {
         let condition = self.parse_optional_condition()?;
         let dimensions = self.parse_dimensions()?;
         let (limit, offset) = self.parse_limit_offset()?;
@@ -178,20 +178,20 @@ impl Parser<'_> {
             dimensions,
             limit,
             offset,
-            ..start
+            ..partial
         })
     }
 
     /// Parses the clauses from `WHERE` on.
-    fn parse_show_rest(
+    fn parse_show_tail(
         &mut self,
         database: Option<String>,
         sources: Vec<crate::ast::Source>,
-    ) -> Result<Show> {
+    ) -> Result<ShowClauses> {
         let condition = self.parse_optional_condition()?;
         let sort = self.parse_order_by()?;
         let (limit, offset) = self.parse_limit_offset()?;
-        Ok(Show {
+        Ok(ShowClauses {
             database,
             sources,
             condition,
@@ -206,7 +206,7 @@ impl Parser<'_> {
         let sources = self.parse_optional_from()?;
         let key = self.parse_optional_tag_key_filter()?;
         Ok(ShowTagKeys {
-            show: self.parse_show_rest(database, sources)?,
+            show: self.parse_show_tail(database, sources)?,
             key,
             slimit: self.parse_optional_count(Keyword::Slimit)?,
             soffset: self.parse_optional_count(Keyword::Soffset)?,
@@ -232,10 +232,10 @@ impl Parser<'_> {
         let sources = self.parse_optional_from()?;
         let key = self.parse_tag_key_filter()?;
         if !cardinality {
-            let show = self.parse_show_rest(database, sources)?;
+            let show = self.parse_show_tail(database, sources)?;
             return Ok(Statement::ShowTagValues(ShowTagValues { show, key }));
         }
-        let show = self.parse_cardinality_rest(ShowCardinality {
+        let show = self.parse_cardinality_tail(ShowCardinality {
             exact,
             database,
             sources,

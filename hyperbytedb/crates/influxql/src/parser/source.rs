@@ -1,13 +1,13 @@
 //! `FROM` clauses and dotted names.
 
-use super::{ParseError, Parser, Result, SUBQUERIES_MAX, non_empty, select};
+use super::{MAX_SUBQUERY_DEPTH, ParseError, Parser, Result, non_empty, select};
 use crate::ast::{Measurement, MeasurementName, Source};
 use crate::lexer::Position;
 use crate::quote::quote_segments;
 use crate::token::{Keyword, Token};
 
 /// The maximum number of segments in a dotted name: database, retention policy, measurement.
-const SEGMENTS_MAX: usize = 3;
+const MAX_SEGMENTS: usize = 3;
 
 impl Parser<'_> {
     /// Parses a `FROM` clause if one follows.
@@ -19,24 +19,24 @@ impl Parser<'_> {
         }
     }
 
-    pub(super) fn parse_sources(&mut self, subqueries: bool) -> Result<Vec<Source>> {
+    pub(super) fn parse_sources(&mut self, allow_subqueries: bool) -> Result<Vec<Source>> {
         let mut sources = Vec::new();
         loop {
-            sources.push(self.parse_source(subqueries)?);
+            sources.push(self.parse_source(allow_subqueries)?);
             if !self.accept_token(Token::Comma) {
                 return Ok(sources);
             }
         }
     }
 
-    fn parse_source(&mut self, subqueries: bool) -> Result<Source> {
+    fn parse_source(&mut self, allow_subqueries: bool) -> Result<Source> {
         if let Some(regex) = self.parse_regex()? {
             return Ok(Source::Measurement(regex_measurement(regex, &[])));
         }
-        if subqueries && self.accept_token(Token::LeftParen) {
+        if allow_subqueries && self.accept_token(Token::LeftParen) {
             self.require(Keyword::Select)?;
-            let select = self.nested(SUBQUERIES_MAX, |parser| {
-                parser.parse_select(select::Target::Optional)
+            let select = self.parse_nested(MAX_SUBQUERY_DEPTH, |parser| {
+                parser.parse_select(select::IntoClause::Optional)
             })?;
             self.require_token(Token::RightParen)?;
             return Ok(Source::Subquery(Box::new(select)));
@@ -54,7 +54,7 @@ impl Parser<'_> {
 
     fn parse_named_measurement(&mut self) -> Result<Measurement> {
         let segments = self.parse_segments()?;
-        if segments.len() < SEGMENTS_MAX
+        if segments.len() < MAX_SEGMENTS
             && let Some(regex) = self.parse_regex()?
         {
             return Ok(regex_measurement(regex, &segments));
@@ -77,9 +77,9 @@ impl Parser<'_> {
                 _ => segments.push(self.parse_ident()?),
             }
         }
-        if segments.len() > SEGMENTS_MAX {
+        if segments.len() > MAX_SEGMENTS {
             let message = format!("too many segments in {}", quote_segments(&segments));
-            return Err(ParseError::at(Position::default(), message));
+            return Err(ParseError::with_position(Position::default(), message));
         }
         Ok(segments)
     }
@@ -91,21 +91,23 @@ pub(super) fn is_whitespace(c: char) -> bool {
 
 pub(super) fn named_measurement(segments: &[String]) -> Measurement {
     match segments.split_last() {
-        Some((name, qualifiers)) => qualified(qualifiers, MeasurementName::Name(name.clone())),
+        Some((name, qualifiers)) => {
+            qualified_measurement(qualifiers, MeasurementName::Name(name.clone()))
+        }
         None => Measurement::default(),
     }
 }
 
 fn regex_measurement(regex: String, qualifiers: &[String]) -> Measurement {
-    qualified(qualifiers, MeasurementName::Regex(regex))
+    qualified_measurement(qualifiers, MeasurementName::Regex(regex))
 }
 
 /// The last qualifier is the retention policy, the one before it the database.
-pub(super) fn qualified(qualifiers: &[String], name: MeasurementName) -> Measurement {
-    let mut from_last = qualifiers.iter().rev().cloned();
+pub(super) fn qualified_measurement(qualifiers: &[String], name: MeasurementName) -> Measurement {
+    let mut reversed = qualifiers.iter().rev().cloned();
     Measurement {
-        retention_policy: from_last.next().and_then(non_empty),
-        database: from_last.next().and_then(non_empty),
+        retention_policy: reversed.next().and_then(non_empty),
+        database: reversed.next().and_then(non_empty),
         name,
     }
 }

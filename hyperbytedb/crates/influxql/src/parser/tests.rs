@@ -1,39 +1,41 @@
-use super::{SUBQUERIES_MAX, parse_expr, parse_query, parse_query_with_params, parse_statement};
+use super::{
+    MAX_SUBQUERY_DEPTH, parse_expr, parse_query, parse_query_with_params, parse_statement,
+};
 use crate::ast::{BinaryOp, Expr, Statement};
-use crate::chain::DEPTH_MAX;
+use crate::chain::MAX_EXPR_DEPTH;
 use crate::params::{ParamValue, Params};
 use crate::{column_names, normalise, reduce_field, split_condition, validate_select};
 
-fn error(text: &str) -> String {
+fn parse_error(text: &str) -> String {
     match parse_query(text) {
         Err(error) => error.to_string(),
         Ok(query) => panic!("{text} gives {query}"),
     }
 }
 
-fn printed(text: &str) -> String {
+fn parse_and_print(text: &str) -> String {
     parse_query(text).expect(text).to_string()
 }
 
 #[test]
-fn statements_are_listed_when_none_is_found() {
+fn unknown_statement_error_lists_keywords() {
     let expected = "SELECT, DELETE, SHOW, CREATE, DROP, EXPLAIN, GRANT, REVOKE, ALTER, SET, KILL";
     assert_eq!(
-        error("SELEC"),
+        parse_error("SELEC"),
         format!("found SELEC, expected {expected} at line 1, char 1")
     );
     assert_eq!(
-        error("\nx;\n  42"),
+        parse_error("\nx;\n  42"),
         format!("found x, expected {expected} at line 1, char 1")
     );
     assert_eq!(
-        error("SHOW USERS;\n  42"),
+        parse_error("SHOW USERS;\n  42"),
         format!("found 42, expected {expected} at line 2, char 3")
     );
 }
 
 /// Invalid statements and their error messages.
-const MISTAKES: &[(&str, &str)] = &[
+const ERROR_CASES: &[(&str, &str)] = &[
     (
         "SELECT a FROM",
         "found EOF, expected identifier at line 1, char 15",
@@ -210,14 +212,14 @@ const MISTAKES: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn mistakes_are_placed_as_influxdb_places_them() {
-    for (text, message) in MISTAKES {
-        assert_eq!(error(text), *message, "{text}");
+fn error_messages_and_positions_match_influxdb() {
+    for (text, message) in ERROR_CASES {
+        assert_eq!(parse_error(text), *message, "{text}");
     }
 }
 
 #[test]
-fn printed_as_influxdb_prints_them() {
+fn printed_statements_match_influxdb() {
     for (text, expected) in [
         (
             "select COUNT(a), \"b c\" as x from m, /re/ group by TIME(90m), * FILL(0)",
@@ -298,13 +300,13 @@ fn printed_as_influxdb_prints_them() {
             "SELECT a FROM m LIMIT 9223372036854775807",
         ),
     ] {
-        assert_eq!(printed(text), expected, "{text}");
+        assert_eq!(parse_and_print(text), expected, "{text}");
     }
 }
 
 #[test]
-fn operators_bind_as_in_influxql() {
-    for (text, grouped) in [
+fn operator_precedence_matches_influxql() {
+    for (text, expected) in [
         ("a + b * c - d", "((a + (b * c)) - d)"),
         ("a & b | c ^ d", "(((a & b) | c) ^ d)"),
         (
@@ -315,21 +317,29 @@ fn operators_bind_as_in_influxql() {
         ("a % b / c", "((a % b) / c)"),
         ("a < b + 1", "(a < (b + 1))"),
     ] {
-        assert_eq!(grouping(&parse_expr(text).expect(text)), grouped);
+        assert_eq!(
+            fully_parenthesised(&parse_expr(text).expect(text)),
+            expected
+        );
     }
 }
 
-fn grouping(expr: &Expr) -> String {
+fn fully_parenthesised(expr: &Expr) -> String {
     match expr {
         Expr::Binary { op, lhs, rhs } => {
-            format!("({} {} {})", grouping(lhs), op.symbol(), grouping(rhs))
+            format!(
+                "({} {} {})",
+                fully_parenthesised(lhs),
+                op.symbol(),
+                fully_parenthesised(rhs)
+            )
         }
         other => other.to_string(),
     }
 }
 
 #[test]
-fn parameters_take_any_place() {
+fn parameters_bind_in_any_position() {
     let params: Params = [
         ("m", ParamValue::Identifier("my m".to_string())),
         ("f", ParamValue::Identifier("v".to_string())),
@@ -350,15 +360,15 @@ fn parameters_take_any_place() {
         query.to_string(),
         "SELECT v, /^b/ FROM \"my m\", /^b/ WHERE h = 'a\\' OR \\'x\\' = \\'x' AND k =~ /^b/ AND b = true AND x > -1.500 AND u < 18446744073709551615 GROUP BY time(5s) LIMIT 3"
     );
-    let bad = parse_query_with_params("SELECT $bad FROM m", &params);
+    let result = parse_query_with_params("SELECT $bad FROM m", &params);
     assert_eq!(
-        bad.map_err(|e| e.to_string()),
+        result.map_err(|e| e.to_string()),
         Err("missing parameter: unable to bind".to_string())
     );
 }
 
 #[test]
-fn only_what_a_function_needs_is_read() {
+fn parse_statement_ignores_trailing_text() {
     let statement = parse_statement("DROP USER u; nonsense").expect("statement");
     assert_eq!(
         statement,
@@ -379,34 +389,33 @@ fn on_small_stack(test: impl FnOnce() + Send + 'static) {
 }
 
 #[test]
-fn long_chains_take_little_stack() {
+fn long_chains_fit_small_stack() {
     on_small_stack(|| {
         let terms: Vec<String> = (0..100_000).map(|n| format!("h = 'host{n}'")).collect();
         let text = format!("SELECT v FROM m WHERE {}", terms.join(" OR "));
         let query = parse_query(&text).expect("chain");
         assert_eq!(query.to_string(), text);
         assert_eq!(query.clone(), query);
-        let sum = vec!["v"; DEPTH_MAX + 2].join(" + ");
-        let position = DEPTH_MAX * 4 + 10;
+        let sum = vec!["v"; MAX_EXPR_DEPTH + 2].join(" + ");
+        let position = MAX_EXPR_DEPTH * 4 + 10;
         assert_eq!(
-            error(&format!("SELECT {sum} FROM m")),
+            parse_error(&format!("SELECT {sum} FROM m")),
             format!(
-                "expression is more than {DEPTH_MAX} operators deep at line 1, char {position}"
+                "expression is more than {MAX_EXPR_DEPTH} operators deep at line 1, char {position}"
             )
         );
-        let longest = format!("SELECT {} FROM m", vec!["v"; DEPTH_MAX].join(" + "));
-        assert_eq!(printed(&longest), longest);
+        let longest = format!("SELECT {} FROM m", vec!["v"; MAX_EXPR_DEPTH].join(" + "));
+        assert_eq!(parse_and_print(&longest), longest);
     });
 }
 
 /// Expressions in 10,000 parentheses, calls or signs, and one with as many operators.
 fn deep_expressions() -> Vec<String> {
     const DEPTH: usize = 10_000;
-    let within =
-        |open: &str, close: &str| format!("{}v{}", open.repeat(DEPTH), close.repeat(DEPTH));
+    let nest = |open: &str, close: &str| format!("{}v{}", open.repeat(DEPTH), close.repeat(DEPTH));
     let mut expressions: Vec<String> = [("(", ")"), ("abs(", ")"), ("-(", ")"), ("(1 + ", ")")]
         .iter()
-        .map(|(open, close)| within(open, close))
+        .map(|(open, close)| nest(open, close))
         .collect();
     for operator in [" + ", " * ", " - ", " / ", " % ", " & ", " | ", " ^ "] {
         expressions.push(vec!["v"; DEPTH].join(operator));
@@ -415,7 +424,7 @@ fn deep_expressions() -> Vec<String> {
 }
 
 #[test]
-fn depth_takes_little_stack() {
+fn deep_expressions_fit_small_stack() {
     on_small_stack(|| {
         for expression in deep_expressions() {
             let texts = [
@@ -437,10 +446,10 @@ fn depth_takes_little_stack() {
                     };
                     column_names(select);
                     // Any result is fine; it only must not overflow the stack.
-                    let _refused = validate_select(select);
+                    let _result = validate_select(select);
                     let condition = select.condition.as_ref();
-                    let (rest, _) = split_condition(condition, 7, None).expect("a condition");
-                    assert_eq!(rest.is_some(), condition.is_some());
+                    let (residual, _) = split_condition(condition, 7, None).expect("a condition");
+                    assert_eq!(residual.is_some(), condition.is_some());
                     for field in &select.fields {
                         assert_eq!(reduce_field(&field.expr), reduce_field(&field.expr));
                     }
@@ -451,7 +460,7 @@ fn depth_takes_little_stack() {
 }
 
 #[test]
-fn depth_is_bounded() {
+fn excessive_nesting_is_rejected() {
     on_small_stack(|| {
         for (open, close) in [("(", ")"), ("f(", ")"), ("-(", ")")] {
             let nested = |depth: usize| {
@@ -461,12 +470,12 @@ fn depth_is_bounded() {
                     close.repeat(depth)
                 )
             };
-            let refused = error(&nested(DEPTH_MAX + 1));
+            let message = parse_error(&nested(MAX_EXPR_DEPTH + 1));
             assert!(
-                refused.starts_with("nested more than 50000 levels deep"),
-                "{refused}"
+                message.starts_with("nested more than 50000 levels deep"),
+                "{message}"
             );
-            assert_eq!(error(&nested(1_000_000)), refused);
+            assert_eq!(parse_error(&nested(1_000_000)), message);
         }
         let subqueries = |depth: usize| {
             format!(
@@ -475,13 +484,13 @@ fn depth_is_bounded() {
                 ")".repeat(depth)
             )
         };
-        assert!(parse_query(&subqueries(SUBQUERIES_MAX)).is_ok());
-        assert!(parse_query(&subqueries(SUBQUERIES_MAX + 1)).is_err());
+        assert!(parse_query(&subqueries(MAX_SUBQUERY_DEPTH)).is_ok());
+        assert!(parse_query(&subqueries(MAX_SUBQUERY_DEPTH + 1)).is_err());
     });
 }
 
 #[test]
-fn chains_are_balanced() {
+fn built_chain_matches_parsed_chain() {
     let terms = (0..5).map(Expr::Integer).collect();
     let chain = Expr::chain(BinaryOp::And, terms).expect("terms");
     assert_eq!(chain.to_string(), "0 AND 1 AND 2 AND 3 AND 4");
@@ -490,7 +499,7 @@ fn chains_are_balanced() {
 }
 
 #[test]
-fn syntax_errors_do_not_quote_a_misplaced_password() {
+fn syntax_errors_redact_misplaced_password() {
     for text in [
         "SET PASSWORD FOR u 'secret'",
         "CREATE USER u 'secret'",

@@ -45,8 +45,8 @@ impl Parser<'_> {
     fn require_before_password(&mut self, token: Token) -> Result<()> {
         let is_string = self.next_significant().token == Token::String;
         self.put_back();
-        let required = self.require_token(token);
-        required.map_err(|error| if is_string { error.redacted() } else { error })
+        let result = self.require_token(token);
+        result.map_err(|error| if is_string { error.redacted() } else { error })
     }
 
     pub(super) fn parse_grant(&mut self) -> Result<Statement> {
@@ -62,7 +62,7 @@ impl Parser<'_> {
     /// `privilege ON database TO|FROM user`, or `ALL [PRIVILEGES] TO|FROM user` for admin rights.
     fn parse_privilege_change(&mut self, direction: Keyword) -> Result<Grant> {
         let privilege = self.parse_privilege()?;
-        let all = privilege == Privilege::All;
+        let is_all_privileges = privilege == Privilege::All;
         let lexeme = self.next_significant();
         let database = match lexeme.token {
             Token::Word(Keyword::On) => {
@@ -70,8 +70,8 @@ impl Parser<'_> {
                 self.require(direction)?;
                 Some(database)
             }
-            Token::Word(word) if word == direction && all => None,
-            _ if all => {
+            Token::Word(word) if word == direction && is_all_privileges => None,
+            _ if is_all_privileges => {
                 return Err(ParseError::unexpected(&lexeme, &["ON", direction.text()]));
             }
             _ => return Err(ParseError::unexpected(&lexeme, &["ON"])),

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::Printer;
 use crate::ast::{BinaryOp, Expr, WildcardKind};
-use crate::depth::deeper;
+use crate::depth::ensure_stack;
 use crate::duration::format_months;
 use crate::quote::ident_needs_quotes;
 
@@ -24,10 +24,10 @@ impl Printer<'_, '_> {
             Expr::Call { name, args } => {
                 self.call_name(name)?;
                 self.text("(")?;
-                deeper(|| self.list(args, ", ", Self::expr))?;
+                ensure_stack(|| self.list(args, ", ", Self::expr))?;
                 self.text(")")
             }
-            Expr::Distinct(name) => self.named("DISTINCT ", name),
+            Expr::Distinct(name) => self.keyword_and_name("DISTINCT ", name),
             Expr::Wildcard(kind) => self.text(match kind {
                 WildcardKind::Any => "*",
                 WildcardKind::Tag => "*::tag",
@@ -41,9 +41,9 @@ impl Printer<'_, '_> {
             Expr::Duration(value) => self.duration(*value),
             Expr::Months(months) => self.literal(&format_months(*months)),
             Expr::Regex(regex) => self.regex(regex),
-            Expr::BoundParameter(name) => self.named("$", name),
-            Expr::Binary { op, lhs, rhs } => deeper(|| self.binary(*op, lhs, rhs)),
-            Expr::Paren(inner) => deeper(|| self.in_parens(inner)),
+            Expr::BoundParameter(name) => self.keyword_and_name("$", name),
+            Expr::Binary { op, lhs, rhs } => ensure_stack(|| self.binary(*op, lhs, rhs)),
+            Expr::Paren(inner) => ensure_stack(|| self.in_parens(inner)),
         }
     }
 
@@ -56,19 +56,19 @@ impl Printer<'_, '_> {
     }
 
     fn binary(&mut self, op: BinaryOp, lhs: &Expr, rhs: &Expr) -> fmt::Result {
-        self.side(lhs, |inner| inner.precedence() < op.precedence())?;
+        self.operand(lhs, |inner| inner.precedence() < op.precedence())?;
         write!(self.out, " {} ", op.symbol())?;
         // `AND` and `OR` chains are balanced trees and need no parentheses.
         let associative = matches!(op, BinaryOp::And | BinaryOp::Or);
-        self.side(rhs, |inner| {
+        self.operand(rhs, |inner| {
             inner.precedence() <= op.precedence() && !(associative && inner == op)
         })
     }
 
     /// Prints one side of an operator. Trees from the parser contain their parentheses; others may need more.
-    fn side(&mut self, expr: &Expr, loose: impl Fn(BinaryOp) -> bool) -> fmt::Result {
+    fn operand(&mut self, expr: &Expr, needs_parens: impl Fn(BinaryOp) -> bool) -> fmt::Result {
         match expr {
-            Expr::Binary { op, .. } if loose(*op) => self.in_parens(expr),
+            Expr::Binary { op, .. } if needs_parens(*op) => self.in_parens(expr),
             _ => self.expr(expr),
         }
     }
@@ -82,10 +82,10 @@ impl Printer<'_, '_> {
 
 /// Formats a float with at least three decimals, and with as many as necessary to parse back to the same number.
 fn format_number(value: f64) -> String {
-    let short = value.to_string();
+    let shortest = value.to_string();
     if !value.is_finite() {
-        return short;
+        return shortest;
     }
-    let (whole, decimals) = short.split_once('.').unwrap_or((&short, ""));
-    format!("{whole}.{decimals:0<DECIMALS$}")
+    let (integer_part, decimals) = shortest.split_once('.').unwrap_or((&shortest, ""));
+    format!("{integer_part}.{decimals:0<DECIMALS$}")
 }

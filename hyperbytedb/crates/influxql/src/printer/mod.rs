@@ -9,9 +9,9 @@ mod show;
 mod statement;
 
 #[cfg(test)]
-mod strategy;
+mod statement_strategy;
 #[cfg(test)]
-mod strategy_statement;
+mod strategy;
 #[cfg(test)]
 mod tests;
 
@@ -67,13 +67,13 @@ impl Printer<'_, '_> {
     }
 
     /// Prints keywords and a name.
-    fn named(&mut self, phrase: &str, name: &str) -> fmt::Result {
-        self.text(phrase)?;
+    fn keyword_and_name(&mut self, prefix: &str, name: &str) -> fmt::Result {
+        self.text(prefix)?;
         self.ident(name)
     }
 
-    fn optional_name(&mut self, phrase: &str, name: Option<&str>) -> fmt::Result {
-        name.map_or(Ok(()), |name| self.named(phrase, name))
+    fn optional_name(&mut self, prefix: &str, name: Option<&str>) -> fmt::Result {
+        name.map_or(Ok(()), |name| self.keyword_and_name(prefix, name))
     }
 
     /// Prints a literal, or `?` if literals are masked.
@@ -111,14 +111,14 @@ impl Printer<'_, '_> {
     /// Prints a clause if its list is not empty.
     fn clause<T>(
         &mut self,
-        phrase: &str,
+        prefix: &str,
         items: &[T],
         print: impl FnMut(&mut Self, &T) -> fmt::Result,
     ) -> fmt::Result {
         if items.is_empty() {
             return Ok(());
         }
-        self.text(phrase)?;
+        self.text(prefix)?;
         self.list(items, ", ", print)
     }
 
@@ -129,12 +129,12 @@ impl Printer<'_, '_> {
     }
 
     /// Prints ` LIMIT n` and similar clauses; 0 means absent.
-    fn count(&mut self, phrase: &str, count: u64) -> fmt::Result {
-        if count == 0 {
+    fn count_clause(&mut self, prefix: &str, count_clause: u64) -> fmt::Result {
+        if count_clause == 0 {
             return Ok(());
         }
-        self.text(phrase)?;
-        self.literal(&count.to_string())
+        self.text(prefix)?;
+        self.literal(&count_clause.to_string())
     }
 
     pub(crate) fn select(&mut self, select: &SelectStatement) -> fmt::Result {
@@ -149,10 +149,10 @@ impl Printer<'_, '_> {
         self.clause(" GROUP BY ", &select.dimensions, Self::expr)?;
         self.fill(select.fill)?;
         self.clause(" ORDER BY ", &select.sort, Self::sort_field)?;
-        self.count(" LIMIT ", select.limit)?;
-        self.count(" OFFSET ", select.offset)?;
-        self.count(" SLIMIT ", select.slimit)?;
-        self.count(" SOFFSET ", select.soffset)?;
+        self.count_clause(" LIMIT ", select.limit)?;
+        self.count_clause(" OFFSET ", select.offset)?;
+        self.count_clause(" SLIMIT ", select.slimit)?;
+        self.count_clause(" SOFFSET ", select.soffset)?;
         if let Some(zone) = &select.timezone {
             self.text(" TZ(")?;
             self.string(zone)?;
@@ -163,7 +163,7 @@ impl Printer<'_, '_> {
 
     fn field(&mut self, field: &Field) -> fmt::Result {
         self.expr(&field.expr)?;
-        match field.keeps_names {
+        match field.keep_field_names {
             true => self.text(" AS *"),
             false => self.optional_name(" AS ", field.alias.as_deref()),
         }

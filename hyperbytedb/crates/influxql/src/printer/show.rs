@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::Printer;
 use crate::ast::{
-    MeasurementName, Show, ShowCardinality, ShowMeasurements, ShowTagKeys,
+    MeasurementName, ShowCardinality, ShowClauses, ShowMeasurements, ShowTagKeys,
     ShowTagValuesCardinality, Statement, TagKeyFilter,
 };
 
@@ -18,8 +18,8 @@ impl Printer<'_, '_> {
             Statement::ShowFieldKeyCardinality(show) => {
                 self.cardinality("SHOW FIELD KEY", show, None)
             }
-            Statement::ShowFieldKeys(show) => self.clauses("SHOW FIELD KEYS", show, None),
-            Statement::ShowGrants { user } => self.named("SHOW GRANTS FOR ", user),
+            Statement::ShowFieldKeys(show) => self.show_clauses("SHOW FIELD KEYS", show, None),
+            Statement::ShowGrants { user } => self.keyword_and_name("SHOW GRANTS FOR ", user),
             Statement::ShowMeasurementCardinality(show) => {
                 self.cardinality("SHOW MEASUREMENT", show, None)
             }
@@ -29,7 +29,7 @@ impl Printer<'_, '_> {
                 self.text("SHOW RETENTION POLICIES")?;
                 self.optional_name(" ON ", database.as_deref())
             }
-            Statement::ShowSeries(show) => self.clauses("SHOW SERIES", show, None),
+            Statement::ShowSeries(show) => self.show_clauses("SHOW SERIES", show, None),
             Statement::ShowSeriesCardinality(show) => self.cardinality("SHOW SERIES", show, None),
             Statement::ShowShardGroups => self.text("SHOW SHARD GROUPS"),
             Statement::ShowShards => self.text("SHOW SHARDS"),
@@ -38,7 +38,7 @@ impl Printer<'_, '_> {
             Statement::ShowTagKeyCardinality(show) => self.cardinality("SHOW TAG KEY", show, None),
             Statement::ShowTagKeys(show) => self.tag_keys(show),
             Statement::ShowTagValues(show) => {
-                self.clauses("SHOW TAG VALUES", &show.show, Some(&show.key))
+                self.show_clauses("SHOW TAG VALUES", &show.show, Some(&show.key))
             }
             Statement::ShowTagValuesCardinality(ShowTagValuesCardinality { show, key }) => {
                 self.cardinality("SHOW TAG VALUES", show, Some(key))
@@ -48,8 +48,8 @@ impl Printer<'_, '_> {
         }
     }
 
-    fn module(&mut self, phrase: &str, module: &Option<String>) -> fmt::Result {
-        self.text(phrase)?;
+    fn module(&mut self, prefix: &str, module: &Option<String>) -> fmt::Result {
+        self.text(prefix)?;
         let Some(module) = module else {
             return Ok(());
         };
@@ -57,30 +57,35 @@ impl Printer<'_, '_> {
         self.string(module)
     }
 
-    fn clauses(&mut self, phrase: &str, show: &Show, key: Option<&TagKeyFilter>) -> fmt::Result {
-        self.text(phrase)?;
+    fn show_clauses(
+        &mut self,
+        prefix: &str,
+        show: &ShowClauses,
+        key: Option<&TagKeyFilter>,
+    ) -> fmt::Result {
+        self.text(prefix)?;
         self.optional_name(" ON ", show.database.as_deref())?;
         self.clause(" FROM ", &show.sources, Self::source)?;
-        self.key(key)?;
+        self.key_filter(key)?;
         self.condition(show.condition.as_ref())?;
         self.clause(" ORDER BY ", &show.sort, Self::sort_field)?;
-        self.count(" LIMIT ", show.limit)?;
-        self.count(" OFFSET ", show.offset)
+        self.count_clause(" LIMIT ", show.limit)?;
+        self.count_clause(" OFFSET ", show.offset)
     }
 
     fn tag_keys(&mut self, show: &ShowTagKeys) -> fmt::Result {
-        self.clauses("SHOW TAG KEYS", &show.show, show.key.as_ref())?;
-        self.count(" SLIMIT ", show.slimit)?;
-        self.count(" SOFFSET ", show.soffset)
+        self.show_clauses("SHOW TAG KEYS", &show.show, show.key.as_ref())?;
+        self.count_clause(" SLIMIT ", show.slimit)?;
+        self.count_clause(" SOFFSET ", show.soffset)
     }
 
     fn cardinality(
         &mut self,
-        phrase: &str,
+        prefix: &str,
         show: &ShowCardinality,
         key: Option<&TagKeyFilter>,
     ) -> fmt::Result {
-        self.text(phrase)?;
+        self.text(prefix)?;
         self.text(if show.exact {
             " EXACT CARDINALITY"
         } else {
@@ -88,18 +93,18 @@ impl Printer<'_, '_> {
         })?;
         self.optional_name(" ON ", show.database.as_deref())?;
         self.clause(" FROM ", &show.sources, Self::source)?;
-        self.key(key)?;
+        self.key_filter(key)?;
         self.condition(show.condition.as_ref())?;
         self.clause(" GROUP BY ", &show.dimensions, Self::expr)?;
-        self.count(" LIMIT ", show.limit)?;
-        self.count(" OFFSET ", show.offset)
+        self.count_clause(" LIMIT ", show.limit)?;
+        self.count_clause(" OFFSET ", show.offset)
     }
 
-    fn key(&mut self, key: Option<&TagKeyFilter>) -> fmt::Result {
-        match key {
+    fn key_filter(&mut self, key_filter: Option<&TagKeyFilter>) -> fmt::Result {
+        match key_filter {
             None => Ok(()),
-            Some(TagKeyFilter::Eq(name)) => self.named(" WITH KEY = ", name),
-            Some(TagKeyFilter::NotEq(name)) => self.named(" WITH KEY != ", name),
+            Some(TagKeyFilter::Eq(name)) => self.keyword_and_name(" WITH KEY = ", name),
+            Some(TagKeyFilter::NotEq(name)) => self.keyword_and_name(" WITH KEY != ", name),
             Some(TagKeyFilter::EqRegex(regex)) => {
                 self.text(" WITH KEY =~ ")?;
                 self.regex(regex)
@@ -135,7 +140,7 @@ impl Printer<'_, '_> {
         }
         self.condition(show.condition.as_ref())?;
         self.clause(" ORDER BY ", &show.sort, Self::sort_field)?;
-        self.count(" LIMIT ", show.limit)?;
-        self.count(" OFFSET ", show.offset)
+        self.count_clause(" LIMIT ", show.limit)?;
+        self.count_clause(" OFFSET ", show.offset)
     }
 }

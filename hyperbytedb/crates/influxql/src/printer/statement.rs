@@ -20,7 +20,7 @@ impl Printer<'_, '_> {
                 database,
                 condition,
             } => {
-                self.on("BACKFILL CONTINUOUS QUERY ", name, database)?;
+                self.name_on_database("BACKFILL CONTINUOUS QUERY ", name, database)?;
                 self.condition(condition.as_ref())
             }
             Statement::CreateContinuousQuery(create) => self.create_continuous_query(create),
@@ -28,7 +28,7 @@ impl Printer<'_, '_> {
             Statement::CreateRetentionPolicy(create) => self.create_retention_policy(create),
             Statement::CreateSubscription(create) => self.create_subscription(create),
             Statement::CreateUser(create) => {
-                self.named("CREATE USER ", &create.name)?;
+                self.keyword_and_name("CREATE USER ", &create.name)?;
                 let admin = if create.admin {
                     " WITH ALL PRIVILEGES"
                 } else {
@@ -39,12 +39,12 @@ impl Printer<'_, '_> {
             }
             Statement::Delete(delete) => self.delete("DELETE", delete),
             Statement::DropContinuousQuery { name, database } => {
-                self.on("DROP CONTINUOUS QUERY ", name, database)
+                self.name_on_database("DROP CONTINUOUS QUERY ", name, database)
             }
-            Statement::DropDatabase { name } => self.named("DROP DATABASE ", name),
-            Statement::DropMeasurement { name } => self.named("DROP MEASUREMENT ", name),
+            Statement::DropDatabase { name } => self.keyword_and_name("DROP DATABASE ", name),
+            Statement::DropMeasurement { name } => self.keyword_and_name("DROP MEASUREMENT ", name),
             Statement::DropRetentionPolicy { name, database } => {
-                self.on("DROP RETENTION POLICY ", name, database)
+                self.name_on_database("DROP RETENTION POLICY ", name, database)
             }
             Statement::DropSeries(delete) => self.delete("DROP SERIES", delete),
             Statement::DropShard { id } => {
@@ -56,10 +56,10 @@ impl Printer<'_, '_> {
                 database,
                 retention_policy,
             } => {
-                self.on("DROP SUBSCRIPTION ", name, database)?;
-                self.named(".", retention_policy)
+                self.name_on_database("DROP SUBSCRIPTION ", name, database)?;
+                self.keyword_and_name(".", retention_policy)
             }
-            Statement::DropUser { name } => self.named("DROP USER ", name),
+            Statement::DropUser { name } => self.keyword_and_name("DROP USER ", name),
             Statement::Explain { select, analyze } => {
                 self.text(if *analyze {
                     "EXPLAIN ANALYZE "
@@ -69,20 +69,22 @@ impl Printer<'_, '_> {
                 self.select(select)
             }
             Statement::Grant(grant) => self.grant("GRANT ", grant, " TO "),
-            Statement::KillBackfill { name, database } => self.on("KILL BACKFILL ", name, database),
+            Statement::KillBackfill { name, database } => {
+                self.name_on_database("KILL BACKFILL ", name, database)
+            }
             Statement::KillQuery { id, host } => {
                 self.text("KILL QUERY ")?;
                 self.literal(&id.to_string())?;
                 self.optional_name(" ON ", host.as_deref())
             }
             Statement::RenameDatabase { from, to } => {
-                self.named("ALTER DATABASE ", from)?;
-                self.named(" RENAME TO ", to)
+                self.keyword_and_name("ALTER DATABASE ", from)?;
+                self.keyword_and_name(" RENAME TO ", to)
             }
             Statement::Revoke(grant) => self.grant("REVOKE ", grant, " FROM "),
             Statement::Select(select) => self.select(select),
             Statement::SetPassword { user, .. } => {
-                self.named("SET PASSWORD FOR ", user)?;
+                self.keyword_and_name("SET PASSWORD FOR ", user)?;
                 write!(self.out, " = {REDACTED}")
             }
             show => self.show(show),
@@ -90,30 +92,30 @@ impl Printer<'_, '_> {
     }
 
     /// Prints `phrase name ON database`.
-    fn on(&mut self, phrase: &str, name: &str, database: &str) -> fmt::Result {
-        self.named(phrase, name)?;
-        self.named(" ON ", database)
+    fn name_on_database(&mut self, prefix: &str, name: &str, database: &str) -> fmt::Result {
+        self.keyword_and_name(prefix, name)?;
+        self.keyword_and_name(" ON ", database)
     }
 
-    fn delete(&mut self, phrase: &str, delete: &DeleteSeries) -> fmt::Result {
-        self.text(phrase)?;
+    fn delete(&mut self, prefix: &str, delete: &DeleteSeries) -> fmt::Result {
+        self.text(prefix)?;
         self.clause(" FROM ", &delete.sources, Self::source)?;
         self.condition(delete.condition.as_ref())
     }
 
-    fn grant(&mut self, phrase: &str, grant: &Grant, direction: &str) -> fmt::Result {
-        self.text(phrase)?;
+    fn grant(&mut self, prefix: &str, grant: &Grant, direction: &str) -> fmt::Result {
+        self.text(prefix)?;
         self.text(match grant.privilege {
             Privilege::Read => "READ",
             Privilege::Write => "WRITE",
             Privilege::All => "ALL PRIVILEGES",
         })?;
         self.optional_name(" ON ", grant.database.as_deref())?;
-        self.named(direction, &grant.user)
+        self.keyword_and_name(direction, &grant.user)
     }
 
     fn create_database(&mut self, create: &CreateDatabase) -> fmt::Result {
-        self.named("CREATE DATABASE ", &create.name)?;
+        self.keyword_and_name("CREATE DATABASE ", &create.name)?;
         let Some(policy) = &create.policy else {
             return Ok(());
         };
@@ -124,20 +126,20 @@ impl Printer<'_, '_> {
     }
 
     fn create_retention_policy(&mut self, create: &CreateRetentionPolicy) -> fmt::Result {
-        self.on("CREATE RETENTION POLICY ", &create.name, &create.database)?;
+        self.name_on_database("CREATE RETENTION POLICY ", &create.name, &create.database)?;
         self.policy(&create.options, create.default)
     }
 
     fn alter_measurement(&mut self, alter: &AlterMeasurement) -> fmt::Result {
-        self.named("ALTER MEASUREMENT ", &alter.name)?;
+        self.keyword_and_name("ALTER MEASUREMENT ", &alter.name)?;
         self.optional_name(" ON ", alter.database.as_deref())?;
         match &alter.change {
             MeasurementChange::AlterField(field) => {
-                self.named(" ALTER FIELD ", &field.name)?;
+                self.keyword_and_name(" ALTER FIELD ", &field.name)?;
                 let force = if field.force { " FORCE" } else { "" };
                 write!(self.out, " TYPE {}{force}", field.data_type.name())
             }
-            MeasurementChange::Rename(to) => self.named(" RENAME TO ", to),
+            MeasurementChange::Rename(to) => self.keyword_and_name(" RENAME TO ", to),
             MeasurementChange::DropFields(fields) => {
                 self.clause(" DROP FIELD ", fields, |printer, field| {
                     printer.ident(field)
@@ -147,7 +149,7 @@ impl Printer<'_, '_> {
     }
 
     fn alter_retention_policy(&mut self, alter: &AlterRetentionPolicy) -> fmt::Result {
-        self.on("ALTER RETENTION POLICY ", &alter.name, &alter.database)?;
+        self.name_on_database("ALTER RETENTION POLICY ", &alter.name, &alter.database)?;
         self.policy(&alter.options, alter.default)
     }
 
@@ -173,24 +175,24 @@ impl Printer<'_, '_> {
         self.optional_duration(" PAST LIMIT ", options.past_limit)
     }
 
-    fn optional_duration(&mut self, phrase: &str, value: Option<i64>) -> fmt::Result {
+    fn optional_duration(&mut self, prefix: &str, value: Option<i64>) -> fmt::Result {
         let Some(nanoseconds) = value else {
             return Ok(());
         };
-        self.text(phrase)?;
+        self.text(prefix)?;
         self.duration(nanoseconds)
     }
 
-    fn optional_period(&mut self, phrase: &str, value: Option<Period>) -> fmt::Result {
+    fn optional_period(&mut self, prefix: &str, value: Option<Period>) -> fmt::Result {
         let Some(period) = value else {
             return Ok(());
         };
-        self.text(phrase)?;
+        self.text(prefix)?;
         self.literal(&period.to_string())
     }
 
     fn create_continuous_query(&mut self, create: &CreateContinuousQuery) -> fmt::Result {
-        self.on("CREATE CONTINUOUS QUERY ", &create.name, &create.database)?;
+        self.name_on_database("CREATE CONTINUOUS QUERY ", &create.name, &create.database)?;
         if create.resample_every.is_some() || create.resample_for.is_some() {
             self.text(" RESAMPLE")?;
             self.optional_period(" EVERY ", create.resample_every)?;
@@ -206,8 +208,8 @@ impl Printer<'_, '_> {
     }
 
     fn create_subscription(&mut self, create: &CreateSubscription) -> fmt::Result {
-        self.on("CREATE SUBSCRIPTION ", &create.name, &create.database)?;
-        self.named(".", &create.retention_policy)?;
+        self.name_on_database("CREATE SUBSCRIPTION ", &create.name, &create.database)?;
+        self.keyword_and_name(".", &create.retention_policy)?;
         write!(self.out, " DESTINATIONS {} ", create.mode)?;
         self.list(&create.destinations, ", ", |printer, url| {
             printer.string(url)

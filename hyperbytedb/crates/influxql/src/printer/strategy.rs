@@ -100,17 +100,17 @@ const COMPARISONS: &[BinaryOp] = &[
 
 /// `lhs op rhs`, with the parentheses that the parser needs to build this tree.
 fn binary(op: BinaryOp, lhs: Expr, rhs: Expr) -> Expr {
-    let loose = |expr: &Expr, tightest: u8| matches!(expr, Expr::Binary { op, .. } if op.precedence() <= tightest);
-    let lhs_loose = loose(&lhs, op.precedence() - 1);
-    let rhs_loose = loose(&rhs, op.precedence());
+    let needs_parens = |expr: &Expr, max_precedence: u8| matches!(expr, Expr::Binary { op, .. } if op.precedence() <= max_precedence);
+    let lhs_needs_parens = needs_parens(&lhs, op.precedence() - 1);
+    let rhs_needs_parens = needs_parens(&rhs, op.precedence());
     Expr::Binary {
         op,
-        lhs: Box::new(if lhs_loose {
+        lhs: Box::new(if lhs_needs_parens {
             Expr::Paren(Box::new(lhs))
         } else {
             lhs
         }),
-        rhs: Box::new(if rhs_loose {
+        rhs: Box::new(if rhs_needs_parens {
             Expr::Paren(Box::new(rhs))
         } else {
             rhs
@@ -164,26 +164,30 @@ pub(super) fn condition() -> impl Strategy<Value = Expr> {
 }
 
 pub(super) fn measurement() -> impl Strategy<Value = Measurement> {
-    let measured = prop_oneof![
+    let measurement_name = prop_oneof![
         3 => name().prop_map(MeasurementName::Name),
         1 => regex().prop_map(MeasurementName::Regex),
     ];
-    (of(name()), of(name()), measured).prop_map(|(database, retention_policy, name)| Measurement {
-        database,
-        retention_policy,
-        name,
+    (of(name()), of(name()), measurement_name).prop_map(|(database, retention_policy, name)| {
+        Measurement {
+            database,
+            retention_policy,
+            name,
+        }
     })
 }
 
 fn target() -> impl Strategy<Value = Measurement> {
-    let measured = prop_oneof![
+    let measurement_name = prop_oneof![
         name().prop_map(MeasurementName::Name),
         Just(MeasurementName::BackReference)
     ];
-    (of(name()), of(name()), measured).prop_map(|(database, retention_policy, name)| Measurement {
-        database,
-        retention_policy,
-        name,
+    (of(name()), of(name()), measurement_name).prop_map(|(database, retention_policy, name)| {
+        Measurement {
+            database,
+            retention_policy,
+            name,
+        }
     })
 }
 
@@ -221,7 +225,7 @@ pub(super) fn dimensions() -> impl Strategy<Value = Vec<Expr>> {
 pub(super) fn flat_select() -> impl Strategy<Value = SelectStatement> {
     let item = prop_oneof![4 => value(), 1 => regex().prop_map(Expr::Regex)];
     let field = (item, of(name())).prop_map(|(expr, alias)| Field {
-        keeps_names: alias.as_deref() == Some("a"),
+        keep_field_names: alias.as_deref() == Some("a"),
         alias: alias.filter(|alias| alias != "a"),
         expr,
     });
@@ -233,8 +237,8 @@ pub(super) fn flat_select() -> impl Strategy<Value = SelectStatement> {
         (count(), count(), count(), count(), of(zone)),
     )
         .prop_map(
-            |((fields, sources, condition), (dimensions, fill, sort), rest)| {
-                let (limit, offset, slimit, soffset, timezone) = rest;
+            |((fields, sources, condition), (dimensions, fill, sort), limits_and_zone)| {
+                let (limit, offset, slimit, soffset, timezone) = limits_and_zone;
                 SelectStatement {
                     fields,
                     target: None,

@@ -3,8 +3,8 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 
+use super::statement_strategy::statement;
 use super::strategy::{ARITHMETIC, condition};
-use super::strategy_statement::statement;
 use crate::ast::{CreateUser, Expr, Query, Statement};
 use crate::{parse_expr, parse_query, parse_statement};
 
@@ -12,20 +12,20 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1000, ..ProptestConfig::default() })]
 
     #[test]
-    fn printed_statements_parse_to_themselves(statements in vec(statement(), 1..3)) {
+    fn printed_statements_round_trip(statements in vec(statement(), 1..3)) {
         let query = Query { statements };
         let text = query.to_string();
         prop_assert_eq!(parse_query(&text), Ok(query), "{}", text);
     }
 
     #[test]
-    fn printed_expressions_parse_to_themselves(expr in condition()) {
+    fn printed_expressions_round_trip(expr in condition()) {
         let text = expr.to_string();
         prop_assert_eq!(parse_expr(&text), Ok(expr), "{}", text);
     }
 
     #[test]
-    fn hand_made_trees_get_the_parentheses_they_need(
+    fn printer_adds_required_parentheses(
         ops in vec(prop::sample::select(ARITHMETIC), 3),
         shape in 0..3,
     ) {
@@ -37,8 +37,8 @@ proptest! {
             1 => join(a, leaf(7), join(b, leaf(3), join(c, leaf(5), leaf(2)))),
             _ => join(a, join(b, join(c, leaf(7), leaf(3)), leaf(5)), leaf(2)),
         };
-        let again = parse_expr(&tree.to_string()).expect("printed");
-        prop_assert_eq!(crate::reduce(&again, 0).to_string(), crate::reduce(&tree, 0).to_string());
+        let reparsed = parse_expr(&tree.to_string()).expect("printed");
+        prop_assert_eq!(crate::reduce(&reparsed, 0).to_string(), crate::reduce(&tree, 0).to_string());
     }
 }
 
@@ -54,12 +54,12 @@ fn passwords_are_never_printed() {
         create.to_string(),
         "CREATE USER u WITH PASSWORD [REDACTED] WITH ALL PRIVILEGES"
     );
-    for wrong in [
+    for invalid_statement in [
         "CREATE USER u WITH PASSWORD \"geheim\"",
         "CREATE USER u WITH PASSWORD geheim",
         "SET PASSWORD FOR u = 'geheim",
     ] {
-        let error = parse_statement(wrong).unwrap_err().to_string();
+        let error = parse_statement(invalid_statement).unwrap_err().to_string();
         assert!(error.contains("[REDACTED], expected string"), "{error}");
     }
     let set = parse_statement("SET PASSWORD FOR u = 'geheim'").expect("statement");
@@ -67,7 +67,7 @@ fn passwords_are_never_printed() {
 }
 
 #[test]
-fn floats_have_three_decimals_or_what_they_need() {
+fn floats_print_at_least_three_decimals() {
     for (value, text) in [
         (1.5, "1.500"),
         (1.2345, "1.2345"),

@@ -2,31 +2,36 @@
 
 use chrono_tz::Tz;
 
-use super::Value;
+use super::FoldedValue;
 use crate::ast::BinaryOp;
 use crate::time_literal::{looks_like_time, parse_time};
 
 /// The result of an operator on two literals; `None` if it is not defined for them.
-pub(super) fn combine(op: BinaryOp, lhs: &Value, rhs: &Value, zone: Option<Tz>) -> Option<Value> {
+pub(super) fn evaluate_binary(
+    op: BinaryOp,
+    lhs: &FoldedValue,
+    rhs: &FoldedValue,
+    zone: Option<Tz>,
+) -> Option<FoldedValue> {
     match (lhs, rhs) {
-        (Value::Other(_), _) | (_, Value::Other(_)) => None,
-        (Value::Nil, _) | (Value::String(_), Value::Nil) => {
-            matches!(op, BinaryOp::Eq | BinaryOp::NotEq).then_some(Value::Boolean(false))
+        (FoldedValue::NonConstant(_), _) | (_, FoldedValue::NonConstant(_)) => None,
+        (FoldedValue::Nil, _) | (FoldedValue::String(_), FoldedValue::Nil) => {
+            matches!(op, BinaryOp::Eq | BinaryOp::NotEq).then_some(FoldedValue::Boolean(false))
         }
-        (_, Value::Nil) => Some(Value::Boolean(false)),
-        (Value::Boolean(a), Value::Boolean(b)) => booleans(op, *a, *b),
-        (Value::Duration(a), _) => duration_left(op, *a, rhs, zone),
-        (Value::Integer(a), _) => integer_left(op, *a, rhs, zone),
-        (Value::Unsigned(a), _) => unsigned_left(op, *a, rhs),
-        (Value::Number(a), _) => number_left(op, *a, rhs),
-        (Value::String(a), _) => string_left(op, a, rhs, zone),
-        (Value::Time(a), _) => time_left(op, *a, rhs, zone),
-        (Value::Boolean(_), _) => None,
+        (_, FoldedValue::Nil) => Some(FoldedValue::Boolean(false)),
+        (FoldedValue::Boolean(a), FoldedValue::Boolean(b)) => evaluate_booleans(op, *a, *b),
+        (FoldedValue::Duration(a), _) => evaluate_duration_lhs(op, *a, rhs, zone),
+        (FoldedValue::Integer(a), _) => evaluate_integer_lhs(op, *a, rhs, zone),
+        (FoldedValue::Unsigned(a), _) => evaluate_unsigned_lhs(op, *a, rhs),
+        (FoldedValue::Number(a), _) => evaluate_float_lhs(op, *a, rhs),
+        (FoldedValue::String(a), _) => evaluate_string_lhs(op, a, rhs, zone),
+        (FoldedValue::Time(a), _) => evaluate_time_lhs(op, *a, rhs, zone),
+        (FoldedValue::Boolean(_), _) => None,
     }
 }
 
-fn compare<T: PartialOrd>(op: BinaryOp, a: T, b: T) -> Option<Value> {
-    Some(Value::Boolean(match op {
+fn compare<T: PartialOrd>(op: BinaryOp, a: T, b: T) -> Option<FoldedValue> {
+    Some(FoldedValue::Boolean(match op {
         BinaryOp::Eq => a == b,
         BinaryOp::NotEq => a != b,
         BinaryOp::Gt => a > b,
@@ -37,8 +42,8 @@ fn compare<T: PartialOrd>(op: BinaryOp, a: T, b: T) -> Option<Value> {
     }))
 }
 
-fn booleans(op: BinaryOp, a: bool, b: bool) -> Option<Value> {
-    Some(Value::Boolean(match op {
+fn evaluate_booleans(op: BinaryOp, a: bool, b: bool) -> Option<FoldedValue> {
+    Some(FoldedValue::Boolean(match op {
         BinaryOp::Eq => a == b,
         BinaryOp::NotEq | BinaryOp::BitXor => a != b,
         BinaryOp::And | BinaryOp::BitAnd => a && b,
@@ -47,83 +52,95 @@ fn booleans(op: BinaryOp, a: bool, b: bool) -> Option<Value> {
     }))
 }
 
-fn duration_left(op: BinaryOp, a: i64, rhs: &Value, zone: Option<Tz>) -> Option<Value> {
+fn evaluate_duration_lhs(
+    op: BinaryOp,
+    a: i64,
+    rhs: &FoldedValue,
+    zone: Option<Tz>,
+) -> Option<FoldedValue> {
     match rhs {
-        Value::Duration(b) => match op {
-            BinaryOp::Add => Some(Value::Duration(a.wrapping_add(*b))),
-            BinaryOp::Sub => Some(Value::Duration(a.wrapping_sub(*b))),
+        FoldedValue::Duration(b) => match op {
+            BinaryOp::Add => Some(FoldedValue::Duration(a.wrapping_add(*b))),
+            BinaryOp::Sub => Some(FoldedValue::Duration(a.wrapping_sub(*b))),
             _ => compare(op, a, *b),
         },
-        Value::Number(b) => scale(op, a, *b as i64),
-        Value::Integer(b) => scale(op, a, *b),
-        Value::Time(b) => (op == BinaryOp::Add).then(|| Value::Time(b + i128::from(a))),
-        Value::String(b) => duration_left(op, a, &Value::Time(parse_time(b, zone)?), zone),
+        FoldedValue::Number(b) => scale_duration(op, a, *b as i64),
+        FoldedValue::Integer(b) => scale_duration(op, a, *b),
+        FoldedValue::Time(b) => (op == BinaryOp::Add).then(|| FoldedValue::Time(b + i128::from(a))),
+        FoldedValue::String(b) => {
+            evaluate_duration_lhs(op, a, &FoldedValue::Time(parse_time(b, zone)?), zone)
+        }
         _ => None,
     }
 }
 
-fn scale(op: BinaryOp, duration: i64, factor: i64) -> Option<Value> {
+fn scale_duration(op: BinaryOp, duration: i64, factor: i64) -> Option<FoldedValue> {
     match op {
-        BinaryOp::Mul => Some(Value::Duration(duration.wrapping_mul(factor))),
-        BinaryOp::Div if factor == 0 => Some(Value::Duration(0)),
-        BinaryOp::Div => Some(Value::Duration(duration.wrapping_div(factor))),
+        BinaryOp::Mul => Some(FoldedValue::Duration(duration.wrapping_mul(factor))),
+        BinaryOp::Div if factor == 0 => Some(FoldedValue::Duration(0)),
+        BinaryOp::Div => Some(FoldedValue::Duration(duration.wrapping_div(factor))),
         _ => None,
     }
 }
 
-fn integer_left(op: BinaryOp, a: i64, rhs: &Value, zone: Option<Tz>) -> Option<Value> {
+fn evaluate_integer_lhs(
+    op: BinaryOp,
+    a: i64,
+    rhs: &FoldedValue,
+    zone: Option<Tz>,
+) -> Option<FoldedValue> {
     match rhs {
-        Value::Number(_) => number_left(op, a as f64, rhs),
-        Value::Integer(b) => integers(op, a, *b),
-        Value::Unsigned(b) => match (u64::try_from(a), op) {
-            (Ok(a), _) => unsigned_left(op, a, rhs),
-            (Err(_), BinaryOp::Lt | BinaryOp::LtEq) => Some(Value::Boolean(true)),
-            (Err(_), BinaryOp::Gt | BinaryOp::GtEq) => Some(Value::Boolean(false)),
-            (Err(_), _) => unsigneds(op, a as u64, *b),
+        FoldedValue::Number(_) => evaluate_float_lhs(op, a as f64, rhs),
+        FoldedValue::Integer(b) => evaluate_integers(op, a, *b),
+        FoldedValue::Unsigned(b) => match (u64::try_from(a), op) {
+            (Ok(a), _) => evaluate_unsigned_lhs(op, a, rhs),
+            (Err(_), BinaryOp::Lt | BinaryOp::LtEq) => Some(FoldedValue::Boolean(true)),
+            (Err(_), BinaryOp::Gt | BinaryOp::GtEq) => Some(FoldedValue::Boolean(false)),
+            (Err(_), _) => evaluate_unsigned(op, a as u64, *b),
         },
         // Next to a duration, an integer is a point in time.
-        Value::Duration(b) => match op {
-            BinaryOp::Add => Some(Value::Time(i128::from(a) + i128::from(*b))),
-            BinaryOp::Sub => Some(Value::Time(i128::from(a) - i128::from(*b))),
+        FoldedValue::Duration(b) => match op {
+            BinaryOp::Add => Some(FoldedValue::Time(i128::from(a) + i128::from(*b))),
+            BinaryOp::Sub => Some(FoldedValue::Time(i128::from(a) - i128::from(*b))),
             _ => None,
         },
-        Value::Time(_) | Value::String(_) => duration_left(op, a, rhs, zone),
+        FoldedValue::Time(_) | FoldedValue::String(_) => evaluate_duration_lhs(op, a, rhs, zone),
         _ => None,
     }
 }
 
-fn integers(op: BinaryOp, a: i64, b: i64) -> Option<Value> {
+fn evaluate_integers(op: BinaryOp, a: i64, b: i64) -> Option<FoldedValue> {
     Some(match op {
-        BinaryOp::Add => Value::Integer(a.wrapping_add(b)),
-        BinaryOp::Sub => Value::Integer(a.wrapping_sub(b)),
-        BinaryOp::Mul => Value::Integer(a.wrapping_mul(b)),
-        BinaryOp::Div if b == 0 => Value::Number(0.0),
-        BinaryOp::Div => Value::Number(a as f64 / b as f64),
-        BinaryOp::Mod if b == 0 => Value::Integer(0),
-        BinaryOp::Mod => Value::Integer(a.wrapping_rem(b)),
-        BinaryOp::BitAnd => Value::Integer(a & b),
-        BinaryOp::BitOr => Value::Integer(a | b),
-        BinaryOp::BitXor => Value::Integer(a ^ b),
+        BinaryOp::Add => FoldedValue::Integer(a.wrapping_add(b)),
+        BinaryOp::Sub => FoldedValue::Integer(a.wrapping_sub(b)),
+        BinaryOp::Mul => FoldedValue::Integer(a.wrapping_mul(b)),
+        BinaryOp::Div if b == 0 => FoldedValue::Number(0.0),
+        BinaryOp::Div => FoldedValue::Number(a as f64 / b as f64),
+        BinaryOp::Mod if b == 0 => FoldedValue::Integer(0),
+        BinaryOp::Mod => FoldedValue::Integer(a.wrapping_rem(b)),
+        BinaryOp::BitAnd => FoldedValue::Integer(a & b),
+        BinaryOp::BitOr => FoldedValue::Integer(a | b),
+        BinaryOp::BitXor => FoldedValue::Integer(a ^ b),
         _ => return compare(op, a, b),
     })
 }
 
-fn unsigned_left(op: BinaryOp, a: u64, rhs: &Value) -> Option<Value> {
+fn evaluate_unsigned_lhs(op: BinaryOp, a: u64, rhs: &FoldedValue) -> Option<FoldedValue> {
     match rhs {
-        Value::Number(_) => number_left(op, a as f64, rhs),
-        Value::Integer(b) => match (u64::try_from(*b), op) {
-            (Ok(b), _) => unsigneds(op, a, b),
-            (Err(_), BinaryOp::Lt | BinaryOp::LtEq) => Some(Value::Boolean(false)),
-            (Err(_), BinaryOp::Gt | BinaryOp::GtEq) => Some(Value::Boolean(true)),
-            (Err(_), _) => unsigneds(op, a, *b as u64),
+        FoldedValue::Number(_) => evaluate_float_lhs(op, a as f64, rhs),
+        FoldedValue::Integer(b) => match (u64::try_from(*b), op) {
+            (Ok(b), _) => evaluate_unsigned(op, a, b),
+            (Err(_), BinaryOp::Lt | BinaryOp::LtEq) => Some(FoldedValue::Boolean(false)),
+            (Err(_), BinaryOp::Gt | BinaryOp::GtEq) => Some(FoldedValue::Boolean(true)),
+            (Err(_), _) => evaluate_unsigned(op, a, *b as u64),
         },
-        Value::Unsigned(b) => unsigneds(op, a, *b),
+        FoldedValue::Unsigned(b) => evaluate_unsigned(op, a, *b),
         _ => None,
     }
 }
 
-fn unsigneds(op: BinaryOp, a: u64, b: u64) -> Option<Value> {
-    Some(Value::Unsigned(match op {
+fn evaluate_unsigned(op: BinaryOp, a: u64, b: u64) -> Option<FoldedValue> {
+    Some(FoldedValue::Unsigned(match op {
         BinaryOp::Add => a.wrapping_add(b),
         BinaryOp::Sub => a.wrapping_sub(b),
         BinaryOp::Mul => a.wrapping_mul(b),
@@ -133,14 +150,14 @@ fn unsigneds(op: BinaryOp, a: u64, b: u64) -> Option<Value> {
     }))
 }
 
-fn number_left(op: BinaryOp, a: f64, rhs: &Value) -> Option<Value> {
+fn evaluate_float_lhs(op: BinaryOp, a: f64, rhs: &FoldedValue) -> Option<FoldedValue> {
     let b = match rhs {
-        Value::Number(b) => *b,
-        Value::Integer(b) => *b as f64,
-        Value::Unsigned(b) => *b as f64,
+        FoldedValue::Number(b) => *b,
+        FoldedValue::Integer(b) => *b as f64,
+        FoldedValue::Unsigned(b) => *b as f64,
         _ => return None,
     };
-    Some(Value::Number(match op {
+    Some(FoldedValue::Number(match op {
         BinaryOp::Add => a + b,
         BinaryOp::Sub => a - b,
         BinaryOp::Mul => a * b,
@@ -151,35 +168,54 @@ fn number_left(op: BinaryOp, a: f64, rhs: &Value) -> Option<Value> {
     }))
 }
 
-fn string_left(op: BinaryOp, a: &str, rhs: &Value, zone: Option<Tz>) -> Option<Value> {
-    let as_time = || time_left(op, parse_time(a, zone)?, rhs, zone);
+fn evaluate_string_lhs(
+    op: BinaryOp,
+    a: &str,
+    rhs: &FoldedValue,
+    zone: Option<Tz>,
+) -> Option<FoldedValue> {
+    let as_time = || evaluate_time_lhs(op, parse_time(a, zone)?, rhs, zone);
     match (rhs, op) {
-        (Value::String(b), BinaryOp::Add) => Some(Value::String(format!("{a}{b}"))),
-        (Value::String(b), BinaryOp::Eq | BinaryOp::NotEq) => {
+        (FoldedValue::String(b), BinaryOp::Add) => Some(FoldedValue::String(format!("{a}{b}"))),
+        (FoldedValue::String(b), BinaryOp::Eq | BinaryOp::NotEq) => {
             // Two equal dates may be written differently.
-            let times = looks_like_time(a) && looks_like_time(b);
-            times.then(as_time).flatten().or_else(|| compare(op, a, b))
+            let both_are_times = looks_like_time(a) && looks_like_time(b);
+            both_are_times
+                .then(as_time)
+                .flatten()
+                .or_else(|| compare(op, a, b))
         }
-        (Value::String(_) | Value::Duration(_) | Value::Time(_) | Value::Integer(_), _) => {
-            as_time()
-        }
+        (
+            FoldedValue::String(_)
+            | FoldedValue::Duration(_)
+            | FoldedValue::Time(_)
+            | FoldedValue::Integer(_),
+            _,
+        ) => as_time(),
         _ => None,
     }
 }
 
-fn time_left(op: BinaryOp, a: i128, rhs: &Value, zone: Option<Tz>) -> Option<Value> {
+fn evaluate_time_lhs(
+    op: BinaryOp,
+    a: i128,
+    rhs: &FoldedValue,
+    zone: Option<Tz>,
+) -> Option<FoldedValue> {
     match rhs {
-        Value::Duration(b) | Value::Integer(b) => match op {
-            BinaryOp::Add => Some(Value::Time(a + i128::from(*b))),
-            BinaryOp::Sub => Some(Value::Time(a - i128::from(*b))),
+        FoldedValue::Duration(b) | FoldedValue::Integer(b) => match op {
+            BinaryOp::Add => Some(FoldedValue::Time(a + i128::from(*b))),
+            BinaryOp::Sub => Some(FoldedValue::Time(a - i128::from(*b))),
             _ => None,
         },
-        Value::Time(b) if op == BinaryOp::Sub => {
+        FoldedValue::Time(b) if op == BinaryOp::Sub => {
             let clamped = (a - b).clamp(i128::from(i64::MIN), i128::from(i64::MAX));
-            i64::try_from(clamped).ok().map(Value::Duration)
+            i64::try_from(clamped).ok().map(FoldedValue::Duration)
         }
-        Value::Time(b) => compare(op, a, *b),
-        Value::String(b) => time_left(op, a, &Value::Time(parse_time(b, zone)?), zone),
+        FoldedValue::Time(b) => compare(op, a, *b),
+        FoldedValue::String(b) => {
+            evaluate_time_lhs(op, a, &FoldedValue::Time(parse_time(b, zone)?), zone)
+        }
         _ => None,
     }
 }

@@ -1,6 +1,6 @@
 //! Evaluates the mathematical functions on literals.
 
-use super::Value;
+use super::FoldedValue;
 
 /// The functions of a single value. All others are aggregates, selectors, transformations, or unknown.
 pub const MATH_FUNCTIONS: &[&str] = &[
@@ -10,32 +10,34 @@ pub const MATH_FUNCTIONS: &[&str] = &[
 
 /// Evaluates a function. Returns `None` if no function has this name and number of arguments, and nil if it is not
 /// defined for the values.
-pub(super) fn evaluate(name: &str, args: &[Value]) -> Option<Value> {
+pub(super) fn evaluate(name: &str, args: &[FoldedValue]) -> Option<FoldedValue> {
     if !MATH_FUNCTIONS.contains(&name) {
         return None;
     }
     match (name, args) {
-        ("atan2", [a, b]) => Some(of_two(a, b, f64::atan2)),
-        ("pow", [a, b]) => Some(of_two(a, b, f64::powf)),
-        ("log", [a, b]) => Some(of_two(a, b, |a, b| a.ln() / b.ln())),
+        ("atan2", [a, b]) => Some(apply_binary_function(a, b, f64::atan2)),
+        ("pow", [a, b]) => Some(apply_binary_function(a, b, f64::powf)),
+        ("log", [a, b]) => Some(apply_binary_function(a, b, |a, b| a.ln() / b.ln())),
         ("atan2" | "pow" | "log", _) => None,
-        ("abs" | "floor" | "ceil" | "round", [Value::Integer(a)]) => {
-            Some(Value::Integer(if name == "abs" {
+        ("abs" | "floor" | "ceil" | "round", [FoldedValue::Integer(a)]) => {
+            Some(FoldedValue::Integer(if name == "abs" {
                 a.wrapping_abs()
             } else {
                 *a
             }))
         }
-        ("abs" | "floor" | "ceil" | "round", [Value::Unsigned(a)]) => Some(Value::Unsigned(*a)),
-        (_, [a]) => Some(match (function(name), number(a)) {
-            (Some(function), Some(a)) => Value::Number(function(a)),
-            _ => Value::Nil,
+        ("abs" | "floor" | "ceil" | "round", [FoldedValue::Unsigned(a)]) => {
+            Some(FoldedValue::Unsigned(*a))
+        }
+        (_, [a]) => Some(match (unary_function(name), as_float(a)) {
+            (Some(function), Some(a)) => FoldedValue::Number(function(a)),
+            _ => FoldedValue::Nil,
         }),
         _ => None,
     }
 }
 
-fn function(name: &str) -> Option<fn(f64) -> f64> {
+fn unary_function(name: &str) -> Option<fn(f64) -> f64> {
     Some(match name {
         "abs" => f64::abs,
         "sin" => f64::sin,
@@ -56,18 +58,22 @@ fn function(name: &str) -> Option<fn(f64) -> f64> {
     })
 }
 
-fn of_two(a: &Value, b: &Value, function: impl Fn(f64, f64) -> f64) -> Value {
-    match (number(a), number(b)) {
-        (Some(a), Some(b)) => Value::Number(function(a, b)),
-        _ => Value::Nil,
+fn apply_binary_function(
+    a: &FoldedValue,
+    b: &FoldedValue,
+    function: impl Fn(f64, f64) -> f64,
+) -> FoldedValue {
+    match (as_float(a), as_float(b)) {
+        (Some(a), Some(b)) => FoldedValue::Number(function(a, b)),
+        _ => FoldedValue::Nil,
     }
 }
 
-fn number(value: &Value) -> Option<f64> {
+fn as_float(value: &FoldedValue) -> Option<f64> {
     match value {
-        Value::Number(value) => Some(*value),
-        Value::Integer(value) => Some(*value as f64),
-        Value::Unsigned(value) => Some(*value as f64),
+        FoldedValue::Number(value) => Some(*value),
+        FoldedValue::Integer(value) => Some(*value as f64),
+        FoldedValue::Unsigned(value) => Some(*value as f64),
         _ => None,
     }
 }

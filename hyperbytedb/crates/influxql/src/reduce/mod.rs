@@ -13,18 +13,18 @@ mod tests;
 use chrono_tz::Tz;
 
 use crate::ast::{BinaryOp, Expr};
-use crate::depth::deeper;
+use crate::depth::ensure_stack;
 use crate::time_literal::format_nanos;
 
 /// The context of constant folding.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Env {
+pub(crate) struct FoldContext {
     /// The value of `now()`, in nanoseconds.
     pub(crate) now: Option<i64>,
     /// The time zone of dates that do not specify one.
     pub(crate) zone: Option<Tz>,
     /// Evaluates mathematical functions of literals.
-    pub(crate) math: bool,
+    pub(crate) fold_math: bool,
 }
 
 /// Folds the constant parts of an expression and replaces `now()`.
@@ -32,31 +32,33 @@ pub(crate) struct Env {
 /// A point in time becomes an RFC 3339 string, as InfluxDB prints it. Parentheses around the whole expression are
 /// removed.
 pub fn reduce(expr: &Expr, now: i64) -> Expr {
-    let env = Env {
+    let context = FoldContext {
         now: Some(now),
-        ..Env::default()
+        ..FoldContext::default()
     };
-    fold(expr, env).unwrapped().into_expr()
+    fold(expr, context).strip_parens().into_expr()
 }
 
 /// Folds the constant parts of a select list item, including mathematical functions. `now()` remains.
 pub fn reduce_field(expr: &Expr) -> Expr {
-    let env = Env {
-        math: true,
-        ..Env::default()
+    let context = FoldContext {
+        fold_math: true,
+        ..FoldContext::default()
     };
-    fold(expr, env).unwrapped().into_expr()
+    fold(expr, context).strip_parens().into_expr()
 }
 
 /// Folds the constant parts of a `GROUP BY` term and removes redundant parentheses. Everything that interprets a term
 /// must look at this form: the tree keeps the parentheses so that a statement is printed as it was written.
 pub fn reduce_dimension(expr: &Expr) -> Expr {
-    fold(expr, Env::default()).unwrapped().into_expr()
+    fold(expr, FoldContext::default())
+        .strip_parens()
+        .into_expr()
 }
 
 /// A folded expression: a literal, or an expression that is not constant.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Value {
+pub(crate) enum FoldedValue {
     Boolean(bool),
     Duration(i64),
     Integer(i64),
@@ -66,48 +68,48 @@ pub(crate) enum Value {
     /// In nanoseconds since 1970; may exceed 64 bits.
     Time(i128),
     Nil,
-    Other(Expr),
+    NonConstant(Expr),
 }
 
-impl Value {
-    fn of(mut expr: Expr) -> Self {
+impl FoldedValue {
+    fn from_expr(mut expr: Expr) -> Self {
         match &mut expr {
-            Expr::Boolean(value) => Value::Boolean(*value),
-            Expr::Duration(value) => Value::Duration(*value),
-            Expr::Integer(value) => Value::Integer(*value),
-            Expr::Unsigned(value) => Value::Unsigned(*value),
-            Expr::Number(value) => Value::Number(*value),
-            Expr::String(value) => Value::String(std::mem::take(value)),
-            _ => Value::Other(expr),
+            Expr::Boolean(value) => FoldedValue::Boolean(*value),
+            Expr::Duration(value) => FoldedValue::Duration(*value),
+            Expr::Integer(value) => FoldedValue::Integer(*value),
+            Expr::Unsigned(value) => FoldedValue::Unsigned(*value),
+            Expr::Number(value) => FoldedValue::Number(*value),
+            Expr::String(value) => FoldedValue::String(std::mem::take(value)),
+            _ => FoldedValue::NonConstant(expr),
         }
     }
 
     pub(crate) fn into_expr(self) -> Expr {
         match self {
-            Value::Boolean(value) => Expr::Boolean(value),
-            Value::Duration(value) => Expr::Duration(value),
-            Value::Integer(value) => Expr::Integer(value),
-            Value::Unsigned(value) => Expr::Unsigned(value),
-            Value::Number(value) => Expr::Number(value),
-            Value::String(value) => Expr::String(value),
-            Value::Time(value) => Expr::String(format_nanos(value)),
+            FoldedValue::Boolean(value) => Expr::Boolean(value),
+            FoldedValue::Duration(value) => Expr::Duration(value),
+            FoldedValue::Integer(value) => Expr::Integer(value),
+            FoldedValue::Unsigned(value) => Expr::Unsigned(value),
+            FoldedValue::Number(value) => Expr::Number(value),
+            FoldedValue::String(value) => Expr::String(value),
+            FoldedValue::Time(value) => Expr::String(format_nanos(value)),
             // The tree has no null. A null is never true next to another value.
-            Value::Nil => Expr::Boolean(false),
-            Value::Other(expr) => expr,
+            FoldedValue::Nil => Expr::Boolean(false),
+            FoldedValue::NonConstant(expr) => expr,
         }
     }
 
     /// Removes parentheses around the whole expression.
-    pub(crate) fn unwrapped(mut self) -> Self {
+    pub(crate) fn strip_parens(mut self) -> Self {
         match &mut self {
-            Value::Other(Expr::Paren(inner)) => Value::of(inner.take()),
+            FoldedValue::NonConstant(Expr::Paren(inner)) => FoldedValue::from_expr(inner.take()),
             _ => self,
         }
     }
 
     fn is_literal(&self) -> bool {
         match self {
-            Value::Other(expr) => expr.is_literal(),
+            FoldedValue::NonConstant(expr) => expr.is_literal(),
             _ => true,
         }
     }
@@ -115,47 +117,52 @@ impl Value {
     /// The kind of the value in InfluxDB's messages.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
-            Value::Time(_) => "*influxql.TimeLiteral",
-            Value::Nil => "*influxql.NilLiteral",
-            Value::Other(expr) => expr.kind(),
+            FoldedValue::Time(_) => "*influxql.TimeLiteral",
+            FoldedValue::Nil => "*influxql.NilLiteral",
+            FoldedValue::NonConstant(expr) => expr.kind(),
             literal => literal.clone().into_expr().kind(),
         }
     }
 }
 
-pub(crate) fn fold(expr: &Expr, env: Env) -> Value {
+pub(crate) fn fold(expr: &Expr, context: FoldContext) -> FoldedValue {
     match expr {
         Expr::Binary { op, lhs, rhs } => {
-            let (lhs, rhs) = deeper(|| (fold(lhs, env), fold(rhs, env)));
-            join(*op, lhs, rhs, env.zone)
+            let (lhs, rhs) = ensure_stack(|| (fold(lhs, context), fold(rhs, context)));
+            fold_binary(*op, lhs, rhs, context.zone)
         }
-        Expr::Call { name, args } => deeper(|| fold_call(name, args, env)),
-        Expr::Paren(inner) => parenthesised(deeper(|| fold(inner, env))),
-        other => Value::of(other.clone()),
+        Expr::Call { name, args } => ensure_stack(|| fold_call(name, args, context)),
+        Expr::Paren(inner) => parenthesise(ensure_stack(|| fold(inner, context))),
+        other => FoldedValue::from_expr(other.clone()),
     }
 }
 
 /// Joins both sides by the operator, and folds them if the result is a literal.
-pub(crate) fn join(op: BinaryOp, lhs: Value, rhs: Value, zone: Option<Tz>) -> Value {
+pub(crate) fn fold_binary(
+    op: BinaryOp,
+    lhs: FoldedValue,
+    rhs: FoldedValue,
+    zone: Option<Tz>,
+) -> FoldedValue {
     // The operand that determines the result of a logical operator on its own.
-    let decisive = match op {
-        BinaryOp::And => Some(Value::Boolean(false)),
-        BinaryOp::Or => Some(Value::Boolean(true)),
+    let short_circuit = match op {
+        BinaryOp::And => Some(FoldedValue::Boolean(false)),
+        BinaryOp::Or => Some(FoldedValue::Boolean(true)),
         _ => None,
     };
-    if let Some(decisive) = decisive {
-        if lhs == decisive || rhs == decisive {
-            return decisive;
+    if let Some(short_circuit) = short_circuit {
+        if lhs == short_circuit || rhs == short_circuit {
+            return short_circuit;
         }
-        if matches!(lhs, Value::Boolean(_)) {
+        if matches!(lhs, FoldedValue::Boolean(_)) {
             return rhs;
         }
-        if matches!(rhs, Value::Boolean(_)) {
+        if matches!(rhs, FoldedValue::Boolean(_)) {
             return lhs;
         }
     }
-    literal::combine(op, &lhs, &rhs, zone).unwrap_or_else(|| {
-        Value::Other(Expr::Binary {
+    literal::evaluate_binary(op, &lhs, &rhs, zone).unwrap_or_else(|| {
+        FoldedValue::NonConstant(Expr::Binary {
             op,
             lhs: Box::new(lhs.into_expr()),
             rhs: Box::new(rhs.into_expr()),
@@ -164,29 +171,31 @@ pub(crate) fn join(op: BinaryOp, lhs: Value, rhs: Value, zone: Option<Tz>) -> Va
 }
 
 /// Keeps parentheses only around operators.
-pub(crate) fn parenthesised(inner: Value) -> Value {
+pub(crate) fn parenthesise(inner: FoldedValue) -> FoldedValue {
     match inner {
-        Value::Other(expr @ Expr::Binary { .. }) => Value::Other(Expr::Paren(Box::new(expr))),
+        FoldedValue::NonConstant(expr @ Expr::Binary { .. }) => {
+            FoldedValue::NonConstant(Expr::Paren(Box::new(expr)))
+        }
         other => other,
     }
 }
 
-fn fold_call(name: &str, args: &[Expr], env: Env) -> Value {
-    let args: Vec<Value> = args.iter().map(|arg| fold(arg, env)).collect();
-    if let Some(now) = env.now
+fn fold_call(name: &str, args: &[Expr], context: FoldContext) -> FoldedValue {
+    let args: Vec<FoldedValue> = args.iter().map(|arg| fold(arg, context)).collect();
+    if let Some(now) = context.now
         && name == "now"
         && args.is_empty()
     {
-        return Value::Time(i128::from(now));
+        return FoldedValue::Time(i128::from(now));
     }
-    if env.math
-        && args.iter().all(Value::is_literal)
+    if context.fold_math
+        && args.iter().all(FoldedValue::is_literal)
         && let Some(value) = math::evaluate(name, &args)
     {
         return value;
     }
-    Value::Other(Expr::Call {
+    FoldedValue::NonConstant(Expr::Call {
         name: name.to_string(),
-        args: args.into_iter().map(Value::into_expr).collect(),
+        args: args.into_iter().map(FoldedValue::into_expr).collect(),
     })
 }

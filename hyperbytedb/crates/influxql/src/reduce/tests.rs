@@ -3,12 +3,12 @@ use crate::{parse_expr, quote_string};
 
 const NOW: i64 = 86_400_000_000_000;
 
-fn reduced(text: &str) -> String {
+fn reduce_text(text: &str) -> String {
     reduce(&parse_expr(text).expect(text), NOW).to_string()
 }
 
 #[test]
-fn arithmetic_on_literals() {
+fn reduce_folds_literal_arithmetic() {
     for (text, expected) in [
         ("1 + 2 * 3", "7"),
         ("7 / 2", "3.500"),
@@ -36,12 +36,12 @@ fn arithmetic_on_literals() {
         ("true + 1", "true + 1"),
         ("f(1 + 1)", "f(2)"),
     ] {
-        assert_eq!(reduced(text), expected, "{text}");
+        assert_eq!(reduce_text(text), expected, "{text}");
     }
 }
 
 #[test]
-fn times() {
+fn reduce_folds_time_expressions() {
     for (text, expected) in [
         ("now()", "'1970-01-02T00:00:00Z'"),
         ("now() - 1h", "'1970-01-01T23:00:00Z'"),
@@ -54,12 +54,12 @@ fn times() {
         ("5 + 1u", "'1970-01-01T00:00:00.000001005Z'"),
         ("now() > 'x'", "'1970-01-02T00:00:00Z' > 'x'"),
     ] {
-        assert_eq!(reduced(text), expected, "{text}");
+        assert_eq!(reduce_text(text), expected, "{text}");
     }
 }
 
 #[test]
-fn functions_of_a_select_list() {
+fn reduce_field_folds_math_functions() {
     for (text, expected) in [
         ("v + abs(-2)", "v + 2"),
         ("v * pow(2, 3)", "v * 8.000"),
@@ -77,10 +77,10 @@ fn functions_of_a_select_list() {
 }
 
 #[test]
-fn long_chains_fold() {
+fn reduce_handles_long_chains() {
     let terms: Vec<String> = (0..5000)
         .map(|n| format!("host = {}", quote_string(&n.to_string())))
         .collect();
     let text = terms.join(" OR ");
-    assert_eq!(reduced(&text), text);
+    assert_eq!(reduce_text(&text), text);
 }

@@ -7,8 +7,14 @@ const NOW: i64 = 1_000 * SECOND;
 /// The printed condition and the range, or the error message.
 fn split(text: &str) -> Result<(String, TimeRange), String> {
     let condition = parse_expr(text).expect(text);
-    let (rest, range) = split_condition(Some(&condition), NOW, None).map_err(|e| e.to_string())?;
-    Ok((rest.map(|rest| rest.to_string()).unwrap_or_default(), range))
+    let (residual, range) =
+        split_condition(Some(&condition), NOW, None).map_err(|e| e.to_string())?;
+    Ok((
+        residual
+            .map(|residual| residual.to_string())
+            .unwrap_or_default(),
+        range,
+    ))
 }
 
 fn between(min: Option<i64>, max: Option<i64>) -> TimeRange {
@@ -21,8 +27,8 @@ fn between(min: Option<i64>, max: Option<i64>) -> TimeRange {
 }
 
 #[test]
-fn bounds_are_pulled_out() {
-    for (text, rest, min, max) in [
+fn split_condition_extracts_time_bounds() {
+    for (text, residual, min, max) in [
         ("time > 5", "", Some(6), None),
         ("time >= 5ms", "", Some(5_000_000), None),
         ("5 > time", "", None, Some(4)),
@@ -59,14 +65,14 @@ fn bounds_are_pulled_out() {
     ] {
         assert_eq!(
             split(text),
-            Ok((rest.to_string(), between(min, max))),
+            Ok((residual.to_string(), between(min, max))),
             "{text}"
         );
     }
 }
 
 #[test]
-fn wrong_conditions_are_named() {
+fn invalid_conditions_report_influxdb_messages() {
     for (text, message) in [
         (
             "time > 'yesterday'",
@@ -106,7 +112,7 @@ fn wrong_conditions_are_named() {
 }
 
 #[test]
-fn dates_are_in_the_zone() {
+fn dates_use_statement_time_zone() {
     let condition =
         parse_expr("time >= '1970-01-01' AND time < '1970-01-01T12:00:00Z'").expect("text");
     let zone = find_zone("Europe/Berlin");

@@ -4,18 +4,18 @@ use super::{Result, ValidateError};
 use crate::ast::Expr;
 use crate::duration::format_duration;
 
-pub(super) fn refused<T>(message: String) -> Result<T> {
+pub(super) fn argument_error<T>(message: String) -> Result<T> {
     Err(ValidateError::Argument(message))
 }
 
-pub(super) fn check_count(function: &str, args: &[Expr], expected: usize) -> Result<()> {
+pub(super) fn check_arg_count(function: &str, args: &[Expr], expected: usize) -> Result<()> {
     if args.len() == expected {
         return Ok(());
     }
-    wrong_count(function, args, expected.to_string())
+    arg_count_error(function, args, expected.to_string())
 }
 
-pub(super) fn check_count_between(
+pub(super) fn check_arg_count_between(
     function: &str,
     args: &[Expr],
     min: usize,
@@ -25,24 +25,27 @@ pub(super) fn check_count_between(
         return Ok(());
     }
     let expected = format!("at least {min} but no more than {max}");
-    wrong_count(function, args, expected)
+    arg_count_error(function, args, expected)
 }
 
-pub(super) fn wrong_count<T>(function: &str, args: &[Expr], expected: String) -> Result<T> {
+pub(super) fn arg_count_error<T>(function: &str, args: &[Expr], expected: String) -> Result<T> {
     Err(ValidateError::ArgumentCount {
         function: function.to_string(),
         expected,
-        got: args.len(),
+        actual: args.len(),
     })
 }
 
 /// Checks the unit of `derivative` and similar functions, if there is one.
-pub(super) fn check_unit(unit: Option<&Expr>, wrong_kind: impl Fn(&Expr) -> String) -> Result<()> {
+pub(super) fn check_unit(
+    unit: Option<&Expr>,
+    type_error_message: impl Fn(&Expr) -> String,
+) -> Result<()> {
     match unit {
         None => Ok(()),
         Some(Expr::Duration(value)) if *value > 0 => Ok(()),
         Some(Expr::Duration(value)) => Err(ValidateError::NotPositive(format_duration(*value))),
-        Some(other) => refused(wrong_kind(other)),
+        Some(other) => argument_error(type_error_message(other)),
     }
 }
 
@@ -50,10 +53,10 @@ pub(super) fn check_unit(unit: Option<&Expr>, wrong_kind: impl Fn(&Expr) -> Stri
 pub(super) fn check_period(function: &str, arg: &Expr) -> Result<()> {
     match arg {
         Expr::Integer(1..) => Ok(()),
-        Expr::Integer(_) => refused(format!(
+        Expr::Integer(_) => argument_error(format!(
             "{function} period must be greater than or equal to 1"
         )),
-        _ => refused(format!("{function} period must be an integer")),
+        _ => argument_error(format!("{function} period must be an integer")),
     }
 }
 
@@ -62,10 +65,10 @@ pub(super) fn check_hold_period(function: &str, arg: Option<&Expr>, min: i64) ->
     match arg {
         None | Some(Expr::Integer(-1)) => Ok(()),
         Some(Expr::Integer(value)) if *value >= min => Ok(()),
-        Some(Expr::Integer(_)) => refused(format!(
+        Some(Expr::Integer(_)) => argument_error(format!(
             "{function} hold period must be greater than or equal to {min}"
         )),
-        Some(_) => refused(format!("{function} hold period must be an integer")),
+        Some(_) => argument_error(format!("{function} hold period must be an integer")),
     }
 }
 
@@ -76,11 +79,11 @@ pub(super) fn check_warmup(function: &str, arg: Option<&Expr>, types: &[&str]) -
         Some(Expr::String(value)) if types.contains(&value.as_str()) => Ok(()),
         Some(Expr::String(_)) => {
             let types: Vec<String> = types.iter().map(|name| format!("'{name}'")).collect();
-            refused(format!(
+            argument_error(format!(
                 "{function} warmup type must be one of: {}",
                 types.join(" ")
             ))
         }
-        Some(_) => refused(format!("{function} warmup type must be a string")),
+        Some(_) => argument_error(format!("{function} warmup type must be a string")),
     }
 }

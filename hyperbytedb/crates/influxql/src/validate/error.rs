@@ -9,11 +9,11 @@ pub enum ValidateError {
     Condition(#[from] ConditionError),
     #[error("invalid function call in condition: {0}")]
     CallInCondition(String),
-    #[error("invalid number of arguments for {function}, expected {expected}, got {got}")]
+    #[error("invalid number of arguments for {function}, expected {expected}, got {actual}")]
     ArgumentCount {
         function: String,
         expected: String,
-        got: usize,
+        actual: usize,
     },
     #[error("undefined function {0}()")]
     UndefinedFunction(String),

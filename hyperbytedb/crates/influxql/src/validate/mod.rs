@@ -10,11 +10,11 @@ mod function;
 #[cfg(test)]
 mod tests;
 
-pub use dimension::validate_count_dimension;
+pub use dimension::validate_cardinality_dimension;
 pub use error::ValidateError;
 
 use crate::ast::{Expr, Fill, SelectStatement, Source};
-use crate::depth::deeper;
+use crate::depth::ensure_stack;
 use crate::reduce::math::MATH_FUNCTIONS;
 use crate::reduce::reduce_field;
 use crate::time_range::split_condition;
@@ -37,57 +37,57 @@ pub fn validate_select(select: &SelectStatement) -> Result<()> {
 /// # Errors
 /// When the statement is invalid, with InfluxDB's message for the first error.
 pub fn validate_select_at(select: &SelectStatement, now: i64) -> Result<()> {
-    let mut checker = Checker::new(select, now);
-    checker.check_clauses(select)?;
-    checker.check_body(select)
+    let mut validator = SelectValidator::new(select, now);
+    validator.check_clauses(select)?;
+    validator.check_body(select)
 }
 
 /// The state of the checks of one `SELECT`.
-struct Checker {
+struct SelectValidator {
     now: i64,
     ascending: bool,
     /// The interval of `GROUP BY time(…)` in nanoseconds; 0 without one.
     interval: i64,
     /// True if the interval is that of the enclosing statement.
-    inherited: bool,
+    interval_is_inherited: bool,
     fill: Fill,
     limit: u64,
     has_target: bool,
-    fields: usize,
+    field_count: usize,
     /// The number of calls so far, including nested ones but not mathematical functions.
-    calls: usize,
+    call_count: usize,
     only_selectors: bool,
     has_distinct: bool,
     /// True if the statement also selects plain columns.
     has_columns: bool,
-    top_bottom: Option<String>,
+    top_or_bottom: Option<String>,
 }
 
-impl Checker {
+impl SelectValidator {
     fn new(select: &SelectStatement, now: i64) -> Self {
-        Checker {
+        SelectValidator {
             now,
             ascending: select.sort.first().is_none_or(|field| field.ascending),
             interval: 0,
-            inherited: false,
+            interval_is_inherited: false,
             fill: select.fill,
             limit: select.limit,
             has_target: select.target.is_some(),
-            fields: 0,
-            calls: 0,
+            field_count: 0,
+            call_count: 0,
             only_selectors: true,
             has_distinct: false,
             has_columns: false,
-            top_bottom: None,
+            top_or_bottom: None,
         }
     }
 
     /// Checks the `WHERE` and `GROUP BY` clauses.
     fn check_clauses(&mut self, select: &SelectStatement) -> Result<()> {
         let zone = select.zone();
-        let (rest, _) = split_condition(select.condition.as_ref(), self.now, zone)?;
-        if let Some(rest) = rest {
-            check_condition(&rest)?;
+        let (residual, _) = split_condition(select.condition.as_ref(), self.now, zone)?;
+        if let Some(residual) = residual {
+            check_condition(&residual)?;
         }
         self.interval = dimension::check_dimensions(select)?;
         Ok(())
@@ -100,7 +100,7 @@ impl Checker {
             if matches!(&item.expr, Expr::VarRef { name, .. } if name == "time") {
                 continue;
             }
-            self.fields += 1;
+            self.field_count += 1;
             self.check_field(&reduce_field(&item.expr))?;
         }
         self.check_combination()?;
@@ -113,54 +113,56 @@ impl Checker {
     }
 
     fn check_subquery(&self, select: &SelectStatement) -> Result<()> {
-        let mut checker = Checker::new(select, self.now);
-        checker.check_clauses(select)?;
-        if !select.sort.is_empty() && checker.ascending != self.ascending {
+        let mut validator = SelectValidator::new(select, self.now);
+        validator.check_clauses(select)?;
+        if !select.sort.is_empty() && validator.ascending != self.ascending {
             return Err(ValidateError::Statement(
                 "subqueries must be ordered in the same direction as the query itself",
             ));
         }
-        checker.ascending = self.ascending;
+        validator.ascending = self.ascending;
         // The outer statement would skip the filled nulls anyway.
-        if checker.interval != 0 && checker.fill == Fill::Null {
-            checker.fill = Fill::None;
+        if validator.interval != 0 && validator.fill == Fill::Null {
+            validator.fill = Fill::None;
         }
-        if self.interval != 0 && checker.interval == 0 {
-            checker.interval = self.interval;
-            checker.inherited = true;
+        if self.interval != 0 && validator.interval == 0 {
+            validator.interval = self.interval;
+            validator.interval_is_inherited = true;
         }
-        checker.check_body(select)
+        validator.check_body(select)
     }
 
     fn check_combination(&self) -> Result<()> {
-        if self.fields == 0 {
-            return statement("at least 1 non-time field must be queried");
+        if self.field_count == 0 {
+            return statement_error("at least 1 non-time field must be queried");
         }
-        if let Some(function) = &self.top_bottom
-            && self.calls > 1
+        if let Some(function) = &self.top_or_bottom
+            && self.call_count > 1
         {
             return Err(ValidateError::SelectorCombined(function.clone()));
         }
-        if self.calls == 0 {
+        if self.call_count == 0 {
             match self.fill {
-                Fill::None => return statement("fill(none) must be used with a function"),
-                Fill::Linear => return statement("fill(linear) must be used with a function"),
+                Fill::None => return statement_error("fill(none) must be used with a function"),
+                Fill::Linear => {
+                    return statement_error("fill(linear) must be used with a function");
+                }
                 _ => {}
             }
-            if self.interval != 0 && !self.inherited {
-                return statement("GROUP BY requires at least one aggregate function");
+            if self.interval != 0 && !self.interval_is_inherited {
+                return statement_error("GROUP BY requires at least one aggregate function");
             }
         }
-        if self.has_distinct && (self.calls != 1 || self.has_columns) {
-            return statement(
+        if self.has_distinct && (self.call_count != 1 || self.has_columns) {
+            return statement_error(
                 "aggregate function distinct() cannot be combined with other functions or fields",
             );
         }
         if self.has_columns && !self.only_selectors {
-            return statement("mixing aggregate and non-aggregate queries is not supported");
+            return statement_error("mixing aggregate and non-aggregate queries is not supported");
         }
-        if self.has_columns && self.calls > 1 {
-            return statement(
+        if self.has_columns && self.call_count > 1 {
+            return statement_error(
                 "mixing multiple selector functions with tags or fields is not supported",
             );
         }
@@ -168,7 +170,7 @@ impl Checker {
     }
 }
 
-fn statement(message: &'static str) -> Result<()> {
+fn statement_error(message: &'static str) -> Result<()> {
     Err(ValidateError::Statement(message))
 }
 
@@ -179,7 +181,7 @@ pub(super) fn is_math_function(name: &str) -> bool {
 /// Checks that a condition contains only mathematical functions.
 fn check_condition(expr: &Expr) -> Result<()> {
     match expr {
-        Expr::Binary { lhs, rhs, .. } => deeper(|| {
+        Expr::Binary { lhs, rhs, .. } => ensure_stack(|| {
             check_condition(lhs)?;
             check_condition(rhs)
         }),
@@ -193,18 +195,18 @@ fn check_condition(expr: &Expr) -> Result<()> {
             } else {
                 1
             };
-            argument::check_count(name, args, expected)?;
-            deeper(|| args.iter().try_for_each(check_condition))
+            argument::check_arg_count(name, args, expected)?;
+            ensure_stack(|| args.iter().try_for_each(check_condition))
         }
         // InfluxDB checks nothing inside parentheses, where `log()` therefore works with its two arguments.
         Expr::Paren(inner) => {
-            let mut invalid = None;
-            inner.walk(&mut |part| {
-                if matches!(part, Expr::Call { name, .. } if !is_math_function(name)) {
-                    invalid.get_or_insert(part);
+            let mut invalid_call = None;
+            inner.walk(&mut |subexpr| {
+                if matches!(subexpr, Expr::Call { name, .. } if !is_math_function(name)) {
+                    invalid_call.get_or_insert(subexpr);
                 }
             });
-            invalid.map_or(Ok(()), |call| {
+            invalid_call.map_or(Ok(()), |call| {
                 Err(ValidateError::CallInCondition(call.to_string()))
             })
         }

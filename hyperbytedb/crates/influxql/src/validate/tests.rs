@@ -9,7 +9,7 @@ fn check(text: &str) -> Result<(), String> {
 }
 
 #[test]
-fn sound_statements_pass() {
+fn valid_statements_pass() {
     for text in [
         "SELECT time, v FROM m",
         "SELECT * FROM m",
@@ -31,7 +31,7 @@ fn sound_statements_pass() {
 }
 
 /// Invalid statements and their error messages.
-const MISTAKES: &[(&str, &str)] = &[
+const ERROR_CASES: &[(&str, &str)] = &[
     (
         "SELECT time FROM m",
         "at least 1 non-time field must be queried",
@@ -163,8 +163,8 @@ const MISTAKES: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn mistakes_are_named_as_influxdb_names_them() {
-    for (text, message) in MISTAKES {
+fn validation_errors_match_influxdb() {
+    for (text, message) in ERROR_CASES {
         assert_eq!(check(text), Err((*message).to_string()), "{text}");
     }
 }

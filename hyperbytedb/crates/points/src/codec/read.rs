@@ -1,15 +1,15 @@
 //! Reads tables.
 
-use super::reader::Reader;
+use super::byte_reader::ByteReader;
 use super::{CodecError, REPEAT_LIMIT, UNITS};
 use crate::batch::{FieldColumn, FieldType, Strings, Table, TagSet, Values};
 
-pub(super) fn read_table(reader: &mut Reader<'_>) -> Result<Table, CodecError> {
+pub(super) fn read_table(reader: &mut ByteReader<'_>) -> Result<Table, CodecError> {
     let measurement = reader.text()?.to_owned();
     let rows = reader.length()?;
     let times = read_times(reader, rows)?;
     let series = read_series(reader)?;
-    let series_of_row = read_places(reader, rows, series.len())?;
+    let series_indexes = read_series_indexes(reader, rows, series.len())?;
     let mut fields = Vec::new();
     for _ in 0..reader.varint()? {
         fields.push(read_column(reader, rows)?);
@@ -17,53 +17,57 @@ pub(super) fn read_table(reader: &mut Reader<'_>) -> Result<Table, CodecError> {
     Ok(Table {
         measurement,
         series,
-        series_of_row,
+        series_indexes,
         times,
         fields,
     })
 }
 
-fn read_times(reader: &mut Reader<'_>, rows: usize) -> Result<Vec<i64>, CodecError> {
-    let found = reader.byte()?;
-    let unit = *UNITS.get(usize::from(found)).ok_or(CodecError::Unknown {
-        what: "time unit",
-        found,
-    })?;
+fn read_times(reader: &mut ByteReader<'_>, rows: usize) -> Result<Vec<i64>, CodecError> {
+    let code = reader.byte()?;
+    let unit = *UNITS
+        .get(usize::from(code))
+        .ok_or(CodecError::UnknownCode {
+            kind: "time unit",
+            code,
+        })?;
     let mut times = reader.integers(rows)?;
     if unit != 1 {
         for time in &mut times {
-            *time = time.checked_mul(unit).ok_or(CodecError::Number)?;
+            *time = time.checked_mul(unit).ok_or(CodecError::NumberOutOfRange)?;
         }
     }
     Ok(times)
 }
 
-fn read_series(reader: &mut Reader<'_>) -> Result<Vec<TagSet>, CodecError> {
+fn read_series(reader: &mut ByteReader<'_>) -> Result<Vec<TagSet>, CodecError> {
     let mut series: Vec<TagSet> = Vec::new();
     let mut repeated = 0usize;
     for _ in 0..reader.varint()? {
         let mut tags: Vec<(String, String)> = Vec::new();
         let count = reader.length()?;
-        for at in 0..count {
-            let allowed = reader.position().saturating_mul(REPEAT_LIMIT);
-            let mark = reader.byte()?;
-            if mark > 2 {
-                return Err(CodecError::Unknown {
-                    what: "tag marker",
-                    found: mark,
+        for index in 0..count {
+            let repeat_budget = reader.position().saturating_mul(REPEAT_LIMIT);
+            let marker = reader.byte()?;
+            if marker > 2 {
+                return Err(CodecError::UnknownCode {
+                    kind: "tag marker",
+                    code: marker,
                 });
             }
-            if mark == 2 {
+            if marker == 2 {
                 tags.push((reader.text()?.to_owned(), reader.text()?.to_owned()));
                 continue;
             }
-            let before = series.last().and_then(|before| before.0.get(at));
-            let (key, value) = before.ok_or(CodecError::Number)?;
-            repeated += key.len() + if mark == 0 { value.len() } else { 0 };
-            if repeated > allowed {
-                return Err(CodecError::Repeats);
+            let previous_tag = series
+                .last()
+                .and_then(|previous_set| previous_set.0.get(index));
+            let (key, value) = previous_tag.ok_or(CodecError::NumberOutOfRange)?;
+            repeated += key.len() + if marker == 0 { value.len() } else { 0 };
+            if repeated > repeat_budget {
+                return Err(CodecError::TooManyRepeatedTags);
             }
-            let value = if mark == 0 { value } else { reader.text()? };
+            let value = if marker == 0 { value } else { reader.text()? };
             tags.push((key.clone(), value.to_owned()));
         }
         series.push(TagSet(tags));
@@ -71,40 +75,40 @@ fn read_series(reader: &mut Reader<'_>) -> Result<Vec<TagSet>, CodecError> {
     Ok(series)
 }
 
-fn read_places(
-    reader: &mut Reader<'_>,
+fn read_series_indexes(
+    reader: &mut ByteReader<'_>,
     rows: usize,
-    series: usize,
+    series_count: usize,
 ) -> Result<Vec<u32>, CodecError> {
-    if series == 0 && rows > 0 {
-        return Err(CodecError::Series);
+    if series_count == 0 && rows > 0 {
+        return Err(CodecError::InvalidSeriesIndex);
     }
-    let places: Vec<u32> = match reader.byte()? {
-        0 => (0..rows).map(|row| (row % series) as u32).collect(),
+    let indexes: Vec<u32> = match reader.byte()? {
+        0 => (0..rows).map(|row| (row % series_count) as u32).collect(),
         1 => reader
             .take(rows)?
             .iter()
-            .map(|&place| u32::from(place))
+            .map(|&index| u32::from(index))
             .collect(),
         2 => reader
             .array::<2>(rows)?
-            .map(|place| u32::from(u16::from_le_bytes(place)))
+            .map(|index| u32::from(u16::from_le_bytes(index)))
             .collect(),
         4 => reader.array::<4>(rows)?.map(u32::from_le_bytes).collect(),
-        found => {
-            return Err(CodecError::Unknown {
-                what: "series index encoding",
-                found,
+        code => {
+            return Err(CodecError::UnknownCode {
+                kind: "series index encoding",
+                code,
             });
         }
     };
-    if places.iter().any(|&place| place as usize >= series) {
-        return Err(CodecError::Series);
+    if indexes.iter().any(|&index| index as usize >= series_count) {
+        return Err(CodecError::InvalidSeriesIndex);
     }
-    Ok(places)
+    Ok(indexes)
 }
 
-fn read_column(reader: &mut Reader<'_>, rows: usize) -> Result<FieldColumn, CodecError> {
+fn read_column(reader: &mut ByteReader<'_>, rows: usize) -> Result<FieldColumn, CodecError> {
     let name = reader.text()?.to_owned();
     let field_type = match reader.byte()? {
         0 => FieldType::Float,
@@ -112,20 +116,20 @@ fn read_column(reader: &mut Reader<'_>, rows: usize) -> Result<FieldColumn, Code
         2 => FieldType::Unsigned,
         3 => FieldType::String,
         4 => FieldType::Boolean,
-        found => {
-            return Err(CodecError::Unknown {
-                what: "field type",
-                found,
+        code => {
+            return Err(CodecError::UnknownCode {
+                kind: "field type",
+                code,
             });
         }
     };
     let present = match reader.byte()? {
         0 => None,
         1 => Some(reader.bits(rows)?),
-        found => {
-            return Err(CodecError::Unknown {
-                what: "presence marker",
-                found,
+        code => {
+            return Err(CodecError::UnknownCode {
+                kind: "presence marker",
+                code,
             });
         }
     };
@@ -134,7 +138,7 @@ fn read_column(reader: &mut Reader<'_>, rows: usize) -> Result<FieldColumn, Code
     });
     let mut values = read_values(reader, field_type, count)?;
     if let Some(present) = &present {
-        values = spread(&values, present);
+        values = scatter_present_values(&values, present);
     }
     Ok(FieldColumn {
         name,
@@ -144,7 +148,7 @@ fn read_column(reader: &mut Reader<'_>, rows: usize) -> Result<FieldColumn, Code
 }
 
 fn read_values(
-    reader: &mut Reader<'_>,
+    reader: &mut ByteReader<'_>,
     field_type: FieldType,
     rows: usize,
 ) -> Result<Values, CodecError> {
@@ -160,7 +164,7 @@ fn read_values(
     })
 }
 
-fn read_floats(reader: &mut Reader<'_>, rows: usize) -> Result<Vec<f64>, CodecError> {
+fn read_floats(reader: &mut ByteReader<'_>, rows: usize) -> Result<Vec<f64>, CodecError> {
     match reader.byte()? {
         0 => Ok(reader.array::<8>(rows)?.map(f64::from_le_bytes).collect()),
         1 => Ok(reader
@@ -168,30 +172,35 @@ fn read_floats(reader: &mut Reader<'_>, rows: usize) -> Result<Vec<f64>, CodecEr
             .iter()
             .map(|&value| value as f64)
             .collect()),
-        found => Err(CodecError::Unknown {
-            what: "float encoding",
-            found,
+        code => Err(CodecError::UnknownCode {
+            kind: "float encoding",
+            code,
         }),
     }
 }
 
-fn read_strings(reader: &mut Reader<'_>, rows: usize) -> Result<Strings, CodecError> {
+fn read_strings(reader: &mut ByteReader<'_>, rows: usize) -> Result<Strings, CodecError> {
     let lengths = reader.integers(rows)?;
     let mut offsets = Vec::with_capacity(rows + 1);
     let mut end = 0i32;
     offsets.push(end);
     for length in lengths {
-        let length = i32::try_from(length).map_err(|_| CodecError::Number)?;
+        let length = i32::try_from(length).map_err(|_| CodecError::NumberOutOfRange)?;
         if length < 0 {
-            return Err(CodecError::Number);
+            return Err(CodecError::NumberOutOfRange);
         }
-        end = end.checked_add(length).ok_or(CodecError::Number)?;
+        end = end
+            .checked_add(length)
+            .ok_or(CodecError::NumberOutOfRange)?;
         offsets.push(end);
     }
     let data = reader.take(end as usize)?;
-    let text = str::from_utf8(data).map_err(|_| CodecError::Text)?;
-    if !offsets.iter().all(|&at| text.is_char_boundary(at as usize)) {
-        return Err(CodecError::Text);
+    let text = str::from_utf8(data).map_err(|_| CodecError::InvalidUtf8)?;
+    if !offsets
+        .iter()
+        .all(|&offset| text.is_char_boundary(offset as usize))
+    {
+        return Err(CodecError::InvalidUtf8);
     }
     Ok(Strings {
         offsets,
@@ -200,18 +209,18 @@ fn read_strings(reader: &mut Reader<'_>, rows: usize) -> Result<Strings, CodecEr
 }
 
 /// Moves the values of the present rows to their positions.
-pub(super) fn spread(values: &Values, present: &[bool]) -> Values {
-    fn place<T: Copy + Default>(values: &[T], present: &[bool]) -> Vec<T> {
+pub(super) fn scatter_present_values(values: &Values, present: &[bool]) -> Values {
+    fn scatter<T: Copy + Default>(values: &[T], present: &[bool]) -> Vec<T> {
         let mut values = values.iter();
         let mut next = |present: &bool| present.then(|| values.next().copied());
-        let place = |present| next(present).flatten().unwrap_or_default();
-        present.iter().map(place).collect()
+        let value_or_default = |present| next(present).flatten().unwrap_or_default();
+        present.iter().map(value_or_default).collect()
     }
     match values {
-        Values::Float(values) => Values::Float(place(values, present)),
-        Values::Integer(values) => Values::Integer(place(values, present)),
-        Values::Unsigned(values) => Values::Unsigned(place(values, present)),
-        Values::Boolean(values) => Values::Boolean(place(values, present)),
+        Values::Float(values) => Values::Float(scatter(values, present)),
+        Values::Integer(values) => Values::Integer(scatter(values, present)),
+        Values::Unsigned(values) => Values::Unsigned(scatter(values, present)),
+        Values::Boolean(values) => Values::Boolean(scatter(values, present)),
         Values::String(values) => {
             let mut ends = values.offsets.iter().skip(1).copied();
             let mut offsets = Vec::with_capacity(present.len() + 1);

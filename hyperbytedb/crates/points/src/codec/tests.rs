@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::read::spread;
+use super::read::scatter_present_values;
 use super::write::present_values;
 use super::*;
 use crate::batch::{FieldColumn, FieldType, Strings, Table, TagSet, Values};
@@ -56,7 +56,7 @@ fn column(rows: usize) -> impl Strategy<Value = FieldColumn> {
     (".{0,5}", values, present).prop_map(|(name, values, present)| {
         // Absent rows get default values, as decoding returns them.
         let values = match &present {
-            Some(present) => spread(&present_values(&values, present), present),
+            Some(present) => scatter_present_values(&present_values(&values, present), present),
             None => values,
         };
         FieldColumn {
@@ -78,15 +78,21 @@ fn table() -> impl Strategy<Value = Table> {
         let series = proptest::collection::vec(tags(), 1..6);
         let times = prop_oneof![
             proptest::collection::vec(any::<i64>(), rows),
-            proptest::collection::vec((0..1_000_000i64).prop_map(|at| at * 1_000_000_000), rows),
-            proptest::collection::vec((0..1_000_000i64).prop_map(|at| at * 1_000), rows),
+            proptest::collection::vec(
+                (0..1_000_000i64).prop_map(|units| units * 1_000_000_000),
+                rows
+            ),
+            proptest::collection::vec((0..1_000_000i64).prop_map(|units| units * 1_000), rows),
         ];
         let columns = proptest::collection::vec(column(rows), 0..5);
-        let places = proptest::collection::vec(any::<u32>(), rows);
-        (any::<String>(), series, places, times, columns).prop_map(
-            |(measurement, series, places, times, fields)| Table {
+        let indexes = proptest::collection::vec(any::<u32>(), rows);
+        (any::<String>(), series, indexes, times, columns).prop_map(
+            |(measurement, series, indexes, times, fields)| Table {
                 measurement,
-                series_of_row: places.iter().map(|at| at % series.len() as u32).collect(),
+                series_indexes: indexes
+                    .iter()
+                    .map(|index| index % series.len() as u32)
+                    .collect(),
                 series,
                 times,
                 fields,
@@ -101,44 +107,44 @@ fn batch() -> impl Strategy<Value = Batch> {
 
 proptest! {
     #[test]
-    fn every_batch_decodes_to_itself(batch in batch()) {
+    fn batch_round_trips(batch in batch()) {
         prop_assert_eq!(Batch::decode(&batch.encode()), Ok(batch));
     }
 
     #[test]
-    fn a_cut_encoding_is_refused(batch in batch(), cut in any::<prop::sample::Index>()) {
+    fn truncated_encoding_is_rejected(batch in batch(), length in any::<prop::sample::Index>()) {
         let bytes = batch.encode();
-        let end = cut.index(bytes.len());
+        let end = length.index(bytes.len());
         prop_assert!(Batch::decode(&bytes[..end]).is_err());
     }
 
     #[test]
-    fn damage_is_an_error_or_another_batch(
+    fn corrupt_encoding_fails_or_yields_valid_batch(
         batch in batch(),
-        damage in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
+        mutations in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
     ) {
         let mut bytes = batch.encode();
-        for (at, byte) in damage {
-            let at = at.index(bytes.len());
-            bytes[at] = byte;
+        for (offset, byte) in mutations {
+            let offset = offset.index(bytes.len());
+            bytes[offset] = byte;
         }
-        if let Ok(read) = Batch::decode(&bytes) {
+        if let Ok(decoded) = Batch::decode(&bytes) {
             // A successful decode must return a valid batch; otherwise this panics.
-            prop_assert!(Batch::decode(&read.encode()).is_ok());
-            prop_assert!(size(&read) <= 600 * bytes.len());
+            prop_assert!(Batch::decode(&decoded.encode()).is_ok());
+            prop_assert!(estimated_memory(&decoded) <= 600 * bytes.len());
         }
     }
 
     #[test]
-    fn random_bytes_do_no_harm(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn random_bytes_decode_with_bounded_memory(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         let versioned = [&[VERSION][..], &bytes].concat();
-        let read = Batch::decode(&versioned).unwrap_or_default();
-        prop_assert!(size(&read) <= 600 * versioned.len());
+        let decoded = Batch::decode(&versioned).unwrap_or_default();
+        prop_assert!(estimated_memory(&decoded) <= 600 * versioned.len());
     }
 }
 
 /// The approximate memory of a batch's contents.
-fn size(batch: &Batch) -> usize {
+fn estimated_memory(batch: &Batch) -> usize {
     let table = |table: &Table| {
         let tag = |(key, value): &(String, String)| key.len() + value.len() + 48;
         let series: usize = table.series.iter().flat_map(|tags| &tags.0).map(tag).sum();
@@ -149,12 +155,12 @@ fn size(batch: &Batch) -> usize {
 }
 
 /// One table with one row and series, `fields` as given.
-fn small(fields: Vec<FieldColumn>) -> Batch {
+fn single_row_batch(fields: Vec<FieldColumn>) -> Batch {
     Batch {
         tables: vec![Table {
             measurement: "cpu".to_owned(),
             series: vec![TagSet(vec![("host".to_owned(), "a".to_owned())])],
-            series_of_row: vec![0],
+            series_indexes: vec![0],
             times: vec![7_000_000_000],
             fields,
         }],
@@ -163,7 +169,7 @@ fn small(fields: Vec<FieldColumn>) -> Batch {
 
 /// The encoding must not change without a new version.
 #[test]
-fn the_format_is_the_documented_one() {
+fn encoding_matches_documented_format() {
     let column = |name: &str, values| FieldColumn {
         name: name.to_owned(),
         values,
@@ -171,7 +177,7 @@ fn the_format_is_the_documented_one() {
     };
     let mut text = Strings::default();
     text.push(b"hi");
-    let batch = small(vec![
+    let batch = single_row_batch(vec![
         column("i", Values::Integer(vec![-3])),
         column("f", Values::Float(vec![0.5])),
         column("s", Values::String(text)),
@@ -201,20 +207,20 @@ fn the_format_is_the_documented_one() {
 const DELTAS: u8 = 9;
 
 #[test]
-fn nan_and_negative_zero_keep_their_bits() {
+fn nan_and_negative_zero_round_trip_exactly() {
     let values = [f64::NAN, -0.0, 0.0, f64::INFINITY, 1.0];
-    for pick in [&values[..1], &values[1..2], &values[..], &values[2..]] {
-        let mut batch = small(Vec::new());
+    for subset in [&values[..1], &values[1..2], &values[..], &values[2..]] {
+        let mut batch = single_row_batch(Vec::new());
         let table = &mut batch.tables[0];
-        table.times = vec![0; pick.len()];
-        table.series_of_row = vec![0; pick.len()];
+        table.times = vec![0; subset.len()];
+        table.series_indexes = vec![0; subset.len()];
         table.fields = vec![FieldColumn {
             name: "v".to_owned(),
-            values: Values::Float(pick.to_vec()),
+            values: Values::Float(subset.to_vec()),
             present: None,
         }];
-        let read = Batch::decode(&batch.encode()).expect("an encoding");
-        let Values::Float(read) = &read.tables[0].fields[0].values else {
+        let decoded = Batch::decode(&batch.encode()).expect("an encoding");
+        let Values::Float(decoded) = &decoded.tables[0].fields[0].values else {
             panic!("not floats");
         };
         let bits = |values: &[f64]| {
@@ -223,16 +229,16 @@ fn nan_and_negative_zero_keep_their_bits() {
                 .map(|value| value.to_bits())
                 .collect::<Vec<_>>()
         };
-        assert_eq!(bits(read), bits(pick));
+        assert_eq!(bits(decoded), bits(subset));
     }
 }
 
 #[test]
 fn repeated_tags_are_bounded() {
-    let long = TagSet(vec![("k".to_owned(), "v".repeat(60_000))]);
-    let mut batch = small(Vec::new());
-    batch.tables[0].series = vec![long; 500];
-    batch.tables[0].series_of_row = vec![499];
+    let long_tags = TagSet(vec![("k".to_owned(), "v".repeat(60_000))]);
+    let mut batch = single_row_batch(Vec::new());
+    batch.tables[0].series = vec![long_tags; 500];
+    batch.tables[0].series_indexes = vec![499];
     let bytes = batch.encode();
     assert!(bytes.len() < 500 * 60_000 / 32);
     assert_eq!(Batch::decode(&bytes), Ok(batch));
@@ -244,16 +250,22 @@ fn repeated_tags_are_bounded() {
     hostile.extend([b'v'; 1000]);
     hostile.extend([1, 0].repeat(1999));
     hostile.extend([0, 0]);
-    assert_eq!(Batch::decode(&hostile), Err(CodecError::Repeats));
+    assert_eq!(
+        Batch::decode(&hostile),
+        Err(CodecError::TooManyRepeatedTags)
+    );
 }
 
 #[test]
-fn other_bytes_are_told_apart() {
-    let bytes = small(Vec::new()).encode();
+fn malformed_encodings_return_specific_errors() {
+    let bytes = single_row_batch(Vec::new()).encode();
     assert_eq!(Batch::decode(&[]), Err(CodecError::Truncated));
-    assert_eq!(Batch::decode(&[2]), Err(CodecError::Version(2)));
-    let longer = [&bytes[..], &[0]].concat();
-    assert_eq!(Batch::decode(&longer), Err(CodecError::Trailing(1)));
+    assert_eq!(Batch::decode(&[2]), Err(CodecError::UnsupportedVersion(2)));
+    let with_trailing_byte = [&bytes[..], &[0]].concat();
+    assert_eq!(
+        Batch::decode(&with_trailing_byte),
+        Err(CodecError::TrailingBytes(1))
+    );
     // Nine bytes that claim more rows than any memory holds.
     let huge = [VERSION, 1, 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f];
     assert_eq!(Batch::decode(&huge), Err(CodecError::Truncated));

@@ -15,17 +15,17 @@ fn put_bits(out: &mut Vec<u8>, bits: &[bool]) {
         chunk
             .iter()
             .enumerate()
-            .fold(0u8, |byte, (at, &bit)| byte | (u8::from(bit) << at))
+            .fold(0u8, |byte, (index, &bit)| byte | (u8::from(bit) << index))
     }));
 }
 
 pub(super) fn put_table(out: &mut Vec<u8>, table: &Table) {
-    debug_assert_eq!(table.rows(), table.series_of_row.len());
+    debug_assert_eq!(table.rows(), table.series_indexes.len());
     put_text(out, &table.measurement);
     push_varint(out, table.rows() as u64);
     put_times(out, &table.times);
     put_series(out, &table.series);
-    put_places(out, &table.series_of_row, table.series.len());
+    put_series_indexes(out, &table.series_indexes, table.series.len());
     push_varint(out, table.fields.len() as u64);
     for column in &table.fields {
         debug_assert_eq!(table.rows(), column.values.len());
@@ -34,10 +34,10 @@ pub(super) fn put_table(out: &mut Vec<u8>, table: &Table) {
 }
 
 fn put_times(out: &mut Vec<u8>, times: &[i64]) {
-    let whole = |unit: i64| times.iter().all(|time| time % unit == 0);
+    let is_divisible_by = |unit: i64| times.iter().all(|time| time % unit == 0);
     let unit = (1..UNITS.len())
         .rev()
-        .find(|&at| whole(UNITS[at]))
+        .find(|&index| is_divisible_by(UNITS[index]))
         .unwrap_or(0);
     out.push(unit as u8);
     if unit == 0 {
@@ -50,49 +50,53 @@ fn put_times(out: &mut Vec<u8>, times: &[i64]) {
 
 fn put_series(out: &mut Vec<u8>, series: &[TagSet]) {
     push_varint(out, series.len() as u64);
-    let mut before: &[(String, String)] = &[];
+    let mut previous_tags: &[(String, String)] = &[];
     let mut repeated = 0usize;
     for tags in series {
         push_varint(out, tags.0.len() as u64);
-        for (at, (key, value)) in tags.0.iter().enumerate() {
-            let allowed = out.len().saturating_mul(REPEAT_LIMIT);
-            let (mark, cost) = match before.get(at) {
+        for (index, (key, value)) in tags.0.iter().enumerate() {
+            let repeat_budget = out.len().saturating_mul(REPEAT_LIMIT);
+            let (marker, cost) = match previous_tags.get(index) {
                 Some(tag) if tag.0 == *key && tag.1 == *value => (0, key.len() + value.len()),
                 Some(tag) if tag.0 == *key => (1, key.len()),
                 _ => (2, 0),
             };
-            let mark = if repeated + cost > allowed { 2 } else { mark };
-            out.push(mark);
-            if mark < 2 {
+            let marker = if repeated + cost > repeat_budget {
+                2
+            } else {
+                marker
+            };
+            out.push(marker);
+            if marker < 2 {
                 repeated += cost;
             } else {
                 put_text(out, key);
             }
-            if mark > 0 {
+            if marker > 0 {
                 put_text(out, value);
             }
         }
-        before = &tags.0;
+        previous_tags = &tags.0;
     }
 }
 
-fn put_places(out: &mut Vec<u8>, places: &[u32], series: usize) {
-    let in_turn = |(row, &place): (usize, &u32)| place as usize == row % series.max(1);
-    if places.iter().enumerate().all(in_turn) {
+fn put_series_indexes(out: &mut Vec<u8>, indexes: &[u32], series_count: usize) {
+    let is_round_robin = |(row, &index): (usize, &u32)| index as usize == row % series_count.max(1);
+    if indexes.iter().enumerate().all(is_round_robin) {
         out.push(0);
-    } else if series <= 1 << 8 {
+    } else if series_count <= 1 << 8 {
         out.push(1);
-        out.extend(places.iter().map(|&place| place as u8));
-    } else if series <= 1 << 16 {
+        out.extend(indexes.iter().map(|&index| index as u8));
+    } else if series_count <= 1 << 16 {
         out.push(2);
         out.extend(
-            places
+            indexes
                 .iter()
-                .flat_map(|&place| (place as u16).to_le_bytes()),
+                .flat_map(|&index| (index as u16).to_le_bytes()),
         );
     } else {
         out.push(4);
-        out.extend(places.iter().flat_map(|place| place.to_le_bytes()));
+        out.extend(indexes.iter().flat_map(|index| index.to_le_bytes()));
     }
 }
 
@@ -171,8 +175,8 @@ fn put_values(out: &mut Vec<u8>, values: &Values) {
 
 fn put_floats(out: &mut Vec<u8>, values: &[f64]) {
     // Comparing bits preserves -0 and every NaN.
-    let whole = |value: &f64| ((*value as i64) as f64).to_bits() == value.to_bits();
-    if values.iter().all(whole) {
+    let is_integral = |value: &f64| ((*value as i64) as f64).to_bits() == value.to_bits();
+    if values.iter().all(is_integral) {
         out.push(1);
         let values: Vec<i64> = values.iter().map(|value| *value as i64).collect();
         put_integers(out, &values);

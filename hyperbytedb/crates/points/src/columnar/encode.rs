@@ -4,24 +4,24 @@ use crate::batch::{FieldColumn, TagSet, Values};
 
 /// A body with the rows of many series.
 #[derive(Debug)]
-pub struct Encoder {
+pub struct ColumnarEncoder {
     body: Vec<u8>,
-    tables: u32,
+    table_count: u32,
 }
 
 /// The length of the body's own header: an array with a length of 32 bits.
 const HEADER_BYTES: usize = 5;
 
-impl Default for Encoder {
+impl Default for ColumnarEncoder {
     fn default() -> Self {
         Self {
             body: vec![0; HEADER_BYTES],
-            tables: 0,
+            table_count: 0,
         }
     }
 }
 
-impl Encoder {
+impl ColumnarEncoder {
     /// Adds rows of one series. The fields have one value for each time, and different names.
     pub fn push(
         &mut self,
@@ -31,24 +31,24 @@ impl Encoder {
         fields: &[FieldColumn],
     ) {
         let out = &mut self.body;
-        map(out, 4);
-        text(out, "measurement");
-        text(out, measurement);
-        text(out, "tags");
-        map(out, tags.0.len());
+        write_map_header(out, 4);
+        write_string(out, "measurement");
+        write_string(out, measurement);
+        write_string(out, "tags");
+        write_map_header(out, tags.0.len());
         for (key, value) in &tags.0 {
-            text(out, key);
-            text(out, value);
+            write_string(out, key);
+            write_string(out, value);
         }
-        text(out, "timestamps");
-        numbers(out, times.iter().map(|time| time.to_le_bytes()));
-        text(out, "fields");
-        map(out, fields.len());
+        write_string(out, "timestamps");
+        write_packed(out, times.iter().map(|time| time.to_le_bytes()));
+        write_string(out, "fields");
+        write_map_header(out, fields.len());
         for field in fields {
-            text(out, &field.name);
-            column(out, field);
+            write_string(out, &field.name);
+            write_column(out, field);
         }
-        self.tables += 1;
+        self.table_count += 1;
     }
 
     /// The length of the body so far, in bytes.
@@ -60,22 +60,22 @@ impl Encoder {
     /// Returns true if there are no rows.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.tables == 0
+        self.table_count == 0
     }
 
     /// The finished body.
     #[must_use]
     pub fn finish(mut self) -> Vec<u8> {
         self.body[0] = 0xdd;
-        self.body[1..HEADER_BYTES].copy_from_slice(&self.tables.to_be_bytes());
+        self.body[1..HEADER_BYTES].copy_from_slice(&self.table_count.to_be_bytes());
         self.body
     }
 }
 
-fn column(out: &mut Vec<u8>, field: &FieldColumn) {
-    map(out, 2 + usize::from(field.present.is_some()));
-    text(out, "type");
-    text(
+fn write_column(out: &mut Vec<u8>, field: &FieldColumn) {
+    write_map_header(out, 2 + usize::from(field.present.is_some()));
+    write_string(out, "type");
+    write_string(
         out,
         match &field.values {
             Values::Float(_) => "f64",
@@ -85,50 +85,59 @@ fn column(out: &mut Vec<u8>, field: &FieldColumn) {
             Values::String(_) => "str",
         },
     );
-    text(out, "data");
+    write_string(out, "data");
     match &field.values {
-        Values::Float(values) => numbers(out, values.iter().map(|value| value.to_le_bytes())),
-        Values::Integer(values) => numbers(out, values.iter().map(|value| value.to_le_bytes())),
-        Values::Unsigned(values) => numbers(out, values.iter().map(|value| value.to_le_bytes())),
-        Values::Boolean(values) => numbers(out, values.iter().map(|value| [u8::from(*value)])),
+        Values::Float(values) => write_packed(out, values.iter().map(|value| value.to_le_bytes())),
+        Values::Integer(values) => {
+            write_packed(out, values.iter().map(|value| value.to_le_bytes()))
+        }
+        Values::Unsigned(values) => {
+            write_packed(out, values.iter().map(|value| value.to_le_bytes()))
+        }
+        Values::Boolean(values) => write_packed(out, values.iter().map(|value| [u8::from(*value)])),
         Values::String(strings) => {
-            length(out, 0xdd, field.values.len());
+            write_length(out, 0xdd, field.values.len());
             for row in 0..field.values.len() {
-                bytes(out, 0xdb, strings.get(row));
+                write_bytes(out, 0xdb, strings.get(row));
             }
         }
     }
     if let Some(present) = &field.present {
-        text(out, "valid");
-        let eight = present.chunks(8).map(|eight| {
-            let bits = eight.iter().enumerate();
-            [bits.fold(0, |byte, (at, is_there)| byte | u8::from(*is_there) << at)]
+        write_string(out, "valid");
+        let bitmap = present.chunks(8).map(|chunk| {
+            let bits = chunk.iter().enumerate();
+            [bits.fold(0, |byte, (index, is_present)| {
+                byte | u8::from(*is_present) << index
+            })]
         });
-        numbers(out, eight);
+        write_packed(out, bitmap);
     }
 }
 
-fn length(out: &mut Vec<u8>, kind: u8, length: usize) {
-    out.push(kind);
-    out.extend_from_slice(&(length as u32).to_be_bytes());
+fn write_length(out: &mut Vec<u8>, marker: u8, write_length: usize) {
+    out.push(marker);
+    out.extend_from_slice(&(write_length as u32).to_be_bytes());
 }
 
-fn map(out: &mut Vec<u8>, keys: usize) {
-    length(out, 0xdf, keys);
+fn write_map_header(out: &mut Vec<u8>, keys: usize) {
+    write_length(out, 0xdf, keys);
 }
 
-fn bytes(out: &mut Vec<u8>, kind: u8, bytes: &[u8]) {
-    length(out, kind, bytes.len());
-    out.extend_from_slice(bytes);
+fn write_bytes(out: &mut Vec<u8>, marker: u8, write_bytes: &[u8]) {
+    write_length(out, marker, write_bytes.len());
+    out.extend_from_slice(write_bytes);
 }
 
-fn text(out: &mut Vec<u8>, text: &str) {
-    bytes(out, 0xdb, text.as_bytes());
+fn write_string(out: &mut Vec<u8>, write_string: &str) {
+    write_bytes(out, 0xdb, write_string.as_bytes());
 }
 
-fn numbers<const N: usize>(out: &mut Vec<u8>, numbers: impl ExactSizeIterator<Item = [u8; N]>) {
-    length(out, 0xc6, N * numbers.len());
-    for number in numbers {
+fn write_packed<const N: usize>(
+    out: &mut Vec<u8>,
+    write_packed: impl ExactSizeIterator<Item = [u8; N]>,
+) {
+    write_length(out, 0xc6, N * write_packed.len());
+    for number in write_packed {
         out.extend_from_slice(&number);
     }
 }

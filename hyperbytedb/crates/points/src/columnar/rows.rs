@@ -1,7 +1,7 @@
 //! Decodes points one by one, in the format of older clients of columnar servers.
 
-use super::reader::{Item, Reader};
-use super::table::each_of;
+use super::reader::{MsgpackItem, MsgpackReader};
+use super::table::for_each_entry;
 use super::{ColumnarError, ColumnarOptions, Result};
 use crate::batch::{Batch, TagSet};
 use crate::line_protocol::{
@@ -14,22 +14,22 @@ use crate::line_protocol::{
 /// # Errors
 /// When the body is malformed or has too many rows; the whole body is then rejected.
 pub fn decode_rows(body: &[u8], options: &ColumnarOptions, aliases: Aliases<'_>) -> Result<Batch> {
-    let mut reader = Reader::new(body);
+    let mut reader = MsgpackReader::new(body);
     let mut lines = Vec::new();
     match reader.item()? {
-        Item::Array(length) if length > options.max_points => {
+        MsgpackItem::Array(length) if length > options.max_points => {
             return Err(ColumnarError::TooManyPoints(options.max_points));
         }
-        Item::Array(length) => {
-            for at in 0..length {
-                let written = write_point(&mut reader, options, &mut lines);
-                written.map_err(|error| error.within(&format!("[{at}]")))?;
+        MsgpackItem::Array(length) => {
+            for index in 0..length {
+                let result = write_point(&mut reader, options, &mut lines);
+                result.map_err(|error| error.with_context(&format!("[{index}]")))?;
                 lines.push(b'\n');
             }
         }
         other => return Err(other.unexpected("an array of points")),
     }
-    if reader.rest() > 0 {
+    if reader.remaining() > 0 {
         return Err(ColumnarError::new("trailing bytes after the body"));
     }
     let decoded = decode_with_aliases(
@@ -38,7 +38,7 @@ pub fn decode_rows(body: &[u8], options: &ColumnarOptions, aliases: Aliases<'_>)
             precision: Precision::Nanosecond,
             default_time_ns: options.default_time_ns,
             max_points: options.max_points,
-            unsigned: options.unsigned,
+            allow_unsigned: options.allow_unsigned,
         },
         aliases,
     );
@@ -50,31 +50,32 @@ pub fn decode_rows(body: &[u8], options: &ColumnarOptions, aliases: Aliases<'_>)
 
 /// Writes a point as the equivalent line.
 fn write_point(
-    reader: &mut Reader<'_>,
+    reader: &mut MsgpackReader<'_>,
     options: &ColumnarOptions,
     out: &mut Vec<u8>,
 ) -> Result<()> {
     let (mut measurement, mut tags, mut fields) = ("", TagSet::default(), Vec::new());
     let mut time = None;
-    each_of(reader, |key, value| {
+    for_each_entry(reader, |key, value| {
         match key {
-            "measurement" => measurement = value.text_item()?,
-            "tags" => each_of(value, |key, value| {
-                tags.0.push((key.to_owned(), value.text_item()?.to_owned()));
+            "measurement" => measurement = value.read_string()?,
+            "tags" => for_each_entry(value, |key, value| {
+                tags.0
+                    .push((key.to_owned(), value.read_string()?.to_owned()));
                 Ok(())
             })?,
-            "fields" => each_of(value, |name, value| {
-                let value = scalar(value).map_err(|error| error.within(name))?;
+            "fields" => for_each_entry(value, |name, value| {
+                let value = read_scalar(value).map_err(|error| error.with_context(name))?;
                 fields.extend(value.map(|value| (name, value)));
                 Ok(())
             })?,
             "timestamp" => match value.item()? {
-                Item::Nil => {}
-                Item::Integer(units) => {
+                MsgpackItem::Nil => {}
+                MsgpackItem::Integer(units) => {
                     let nanoseconds = units.checked_mul(options.precision.nanoseconds());
-                    let outside =
+                    let out_of_range =
                         || ColumnarError::new(format!("timestamp {units} is out of range"));
-                    time = Some(nanoseconds.ok_or_else(outside)?);
+                    time = Some(nanoseconds.ok_or_else(out_of_range)?);
                 }
                 other => return Err(other.unexpected("an integer")),
             },
@@ -90,21 +91,21 @@ fn write_point(
 }
 
 /// Reads a value, either bare or with the name of its type; `None` if the field is absent.
-fn scalar<'a>(reader: &mut Reader<'a>) -> Result<Option<FieldValue<'a>>> {
+fn read_scalar<'a>(reader: &mut MsgpackReader<'a>) -> Result<Option<FieldValue<'a>>> {
     let item = match reader.item()? {
-        Item::Map(1) => {
-            let _type = reader.text_item()?;
+        MsgpackItem::Map(1) => {
+            let _type = reader.read_string()?;
             reader.item()?
         }
         item => item,
     };
     Ok(Some(match item {
-        Item::Nil => return Ok(None),
-        Item::Boolean(value) => FieldValue::Boolean(value),
-        Item::Integer(value) => FieldValue::Integer(value),
-        Item::Unsigned(value) => FieldValue::Unsigned(value),
-        Item::Float(value) => FieldValue::Float(value),
-        Item::Text(value) => FieldValue::String(value),
+        MsgpackItem::Nil => return Ok(None),
+        MsgpackItem::Boolean(value) => FieldValue::Boolean(value),
+        MsgpackItem::Integer(value) => FieldValue::Integer(value),
+        MsgpackItem::Unsigned(value) => FieldValue::Unsigned(value),
+        MsgpackItem::Float(value) => FieldValue::Float(value),
+        MsgpackItem::Text(value) => FieldValue::String(value),
         other => return Err(other.unexpected("a value")),
     }))
 }

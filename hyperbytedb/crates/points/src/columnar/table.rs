@@ -2,34 +2,43 @@
 
 use foldhash::{HashSet, HashSetExt};
 
-use super::column::{integers, read_column};
-use super::reader::{Item, Reader};
-use super::tags::{Tag, read_tag, series};
+use super::column::{read_column, read_integers};
+use super::reader::{MsgpackItem, MsgpackReader};
+use super::tags::{TagColumn, build_series, read_tag};
 use super::{ColumnarError, ColumnarOptions, Result};
 use crate::batch::{FieldColumn, Table};
 use crate::line_protocol::{MAX_TIME, MIN_TIME, Precision};
 
 /// The positions of a table's parts.
 #[derive(Default)]
-struct Parts<'a> {
+struct TableParts<'a> {
     measurement: Option<&'a str>,
-    tags: Option<Reader<'a>>,
-    fields: Option<Reader<'a>>,
+    tags: Option<MsgpackReader<'a>>,
+    fields: Option<MsgpackReader<'a>>,
     field: Option<&'a str>,
-    values: Option<Reader<'a>>,
-    timestamps: Option<Reader<'a>>,
+    values: Option<MsgpackReader<'a>>,
+    timestamps: Option<MsgpackReader<'a>>,
 }
 
 /// Reads a table after the beginning of its map.
 ///
 /// # Errors
 /// When the table is malformed.
-pub fn read(reader: &mut Reader<'_>, keys: usize, options: &ColumnarOptions) -> Result<Table> {
-    let mut parts = Parts::default();
+pub fn read_table(
+    reader: &mut MsgpackReader<'_>,
+    keys: usize,
+    options: &ColumnarOptions,
+) -> Result<Table> {
+    let mut parts = TableParts::default();
     for _ in 0..keys {
-        let key = reader.text_item()?;
-        let value = reader.skip().map_err(|error| error.within(key))?;
-        let text = || value.clone().text_item().map_err(|error| error.within(key));
+        let key = reader.read_string()?;
+        let value = reader.skip().map_err(|error| error.with_context(key))?;
+        let text = || {
+            value
+                .clone()
+                .read_string()
+                .map_err(|error| error.with_context(key))
+        };
         match key {
             "measurement" => parts.measurement = Some(text()?),
             "field" => parts.field = Some(text()?),
@@ -46,15 +55,15 @@ pub fn read(reader: &mut Reader<'_>, keys: usize, options: &ColumnarOptions) -> 
     let rows = fields.first().map_or(0, |field| field.values.len());
     let times = match &parts.timestamps {
         None => vec![options.default_time_ns; rows],
-        Some(reader) => times_of(reader.clone(), options.precision)
-            .and_then(|times| same_length(rows, times.len()).map(|()| times))
-            .map_err(|error| error.within("timestamps"))?,
+        Some(reader) => read_timestamps(reader.clone(), options.precision)
+            .and_then(|times| check_row_count(rows, times.len()).map(|()| times))
+            .map_err(|error| error.with_context("timestamps"))?,
     };
     if rows > options.max_points {
         return Err(ColumnarError::TooManyPoints(options.max_points));
     }
     let tags = read_tags(&parts, rows)?;
-    let (series, series_of_row) = series(&tags, rows)?;
+    let (series, series_indexes) = build_series(&tags, rows)?;
     if parts.timestamps.is_none() && series.len() < rows {
         let message = "several rows of a series without timestamps would be one point";
         return Err(ColumnarError::new(message));
@@ -62,23 +71,23 @@ pub fn read(reader: &mut Reader<'_>, keys: usize, options: &ColumnarOptions) -> 
     Ok(Table {
         measurement: measurement.to_owned(),
         series,
-        series_of_row,
+        series_indexes,
         times,
         fields,
     })
 }
 
-fn read_fields(parts: &Parts<'_>, options: &ColumnarOptions) -> Result<Vec<FieldColumn>> {
+fn read_fields(parts: &TableParts<'_>, options: &ColumnarOptions) -> Result<Vec<FieldColumn>> {
     let mut fields: Vec<FieldColumn> = Vec::new();
     let mut names: HashSet<String> = HashSet::new();
-    let mut add = |name: &str, reader: Reader<'_>, place: String| {
-        let column = read_column(reader, options.unsigned).and_then(|(values, present)| {
+    let mut add = |name: &str, reader: MsgpackReader<'_>, path: String| {
+        let column = read_column(reader, options.allow_unsigned).and_then(|(values, present)| {
             check_name(name, "a field")?;
             if !names.insert(name.to_owned()) {
                 return Err(ColumnarError::new("duplicate field"));
             }
             if let Some(first) = fields.first() {
-                same_length(first.values.len(), values.len())?;
+                check_row_count(first.values.len(), values.len())?;
             }
             Ok(FieldColumn {
                 name: name.to_owned(),
@@ -86,15 +95,19 @@ fn read_fields(parts: &Parts<'_>, options: &ColumnarOptions) -> Result<Vec<Field
                 present,
             })
         });
-        fields.push(column.map_err(|error| error.within(&place))?);
+        fields.push(column.map_err(|error| error.with_context(&path))?);
         Ok(())
     };
     match (&parts.fields, parts.field, &parts.values) {
         (Some(reader), None, None) => {
             let mut reader = reader.clone();
-            let length = reader.map().map_err(|error| error.within("fields"))?;
+            let length = reader
+                .read_map_len()
+                .map_err(|error| error.with_context("fields"))?;
             for _ in 0..length {
-                let name = reader.text_item().map_err(|error| error.within("fields"))?;
+                let name = reader
+                    .read_string()
+                    .map_err(|error| error.with_context("fields"))?;
                 let column = reader.skip()?;
                 add(name, column, format!("fields[{name:?}]"))?;
             }
@@ -112,12 +125,12 @@ fn read_fields(parts: &Parts<'_>, options: &ColumnarOptions) -> Result<Vec<Field
     fields.retain(has_value);
     match fields.is_empty() {
         true => Err(ColumnarError::new("no field with a value")),
-        false => without_empty_rows(fields),
+        false => reject_empty_rows(fields),
     }
 }
 
 /// Rejects rows without any field.
-fn without_empty_rows(fields: Vec<FieldColumn>) -> Result<Vec<FieldColumn>> {
+fn reject_empty_rows(fields: Vec<FieldColumn>) -> Result<Vec<FieldColumn>> {
     let rows = fields.first().map_or(0, |field| field.values.len());
     if fields.iter().all(|field| field.present.is_some())
         && let Some(row) = (0..rows).find(|row| !fields.iter().any(|field| field.is_present(*row)))
@@ -127,19 +140,23 @@ fn without_empty_rows(fields: Vec<FieldColumn>) -> Result<Vec<FieldColumn>> {
     Ok(fields)
 }
 
-fn read_tags(parts: &Parts<'_>, rows: usize) -> Result<Vec<(String, Tag)>> {
+fn read_tags(parts: &TableParts<'_>, rows: usize) -> Result<Vec<(String, TagColumn)>> {
     let Some(mut reader) = parts.tags.clone() else {
         return Ok(Vec::new());
     };
-    let length = reader.map().map_err(|error| error.within("tags"))?;
-    let mut tags: Vec<(String, Tag)> = Vec::new();
+    let length = reader
+        .read_map_len()
+        .map_err(|error| error.with_context("tags"))?;
+    let mut tags: Vec<(String, TagColumn)> = Vec::new();
     for _ in 0..length {
-        let key = reader.text_item().map_err(|error| error.within("tags"))?;
+        let key = reader
+            .read_string()
+            .map_err(|error| error.with_context("tags"))?;
         let tag = reader.skip().and_then(|value| {
             check_name(key, "a tag")?;
             read_tag(value, rows)
         });
-        let tag = tag.map_err(|error| error.within(&format!("tags[{key:?}]")))?;
+        let tag = tag.map_err(|error| error.with_context(&format!("tags[{key:?}]")))?;
         tags.push((key.to_owned(), tag));
     }
     tags.sort_by(|a, b| a.0.cmp(&b.0));
@@ -152,23 +169,23 @@ fn read_tags(parts: &Parts<'_>, rows: usize) -> Result<Vec<(String, Tag)>> {
     }
 }
 
-fn check_name(name: &str, what: &str) -> Result<()> {
+fn check_name(name: &str, kind: &str) -> Result<()> {
     match name {
-        "" => Err(ColumnarError::new(format!("{what} name cannot be empty"))),
+        "" => Err(ColumnarError::new(format!("{kind} name cannot be empty"))),
         "time" => {
-            let message = format!("{what} cannot be called time; send times in timestamps");
+            let message = format!("{kind} cannot be called time; send times in timestamps");
             Err(ColumnarError::new(message))
         }
         _ => Ok(()),
     }
 }
 
-fn times_of(reader: Reader<'_>, precision: Precision) -> Result<Vec<i64>> {
-    let mut times = integers(reader)?;
+fn read_timestamps(reader: MsgpackReader<'_>, precision: Precision) -> Result<Vec<i64>> {
+    let mut times = read_integers(reader)?;
     for (row, time) in times.iter_mut().enumerate() {
         let nanoseconds = time.checked_mul(precision.nanoseconds());
-        let within = nanoseconds.filter(|time| (MIN_TIME..=MAX_TIME).contains(time));
-        *time = within.ok_or_else(|| {
+        let in_range = nanoseconds.filter(|time| (MIN_TIME..=MAX_TIME).contains(time));
+        *time = in_range.ok_or_else(|| {
             ColumnarError::new(format!("row {row}: timestamp {time} is out of range"))
         })?;
     }
@@ -179,40 +196,40 @@ fn times_of(reader: Reader<'_>, precision: Precision) -> Result<Vec<i64>> {
 ///
 /// # Errors
 /// Names both lengths.
-pub fn same_length(rows: usize, found: usize) -> Result<()> {
-    match rows == found {
+pub fn check_row_count(rows: usize, actual: usize) -> Result<()> {
+    match rows == actual {
         true => Ok(()),
         false => Err(ColumnarError::new(format!(
-            "{found} values for {rows} rows"
+            "{actual} values for {rows} rows"
         ))),
     }
 }
 
-/// Passes each key of a map to `take`, which reads its value.
+/// Passes each key of a map to `visit`, which reads its value.
 ///
 /// # Errors
 /// The errors of the function, and when the next item is not a map.
-pub fn each_of<'a>(
-    reader: &mut Reader<'a>,
-    mut take: impl FnMut(&'a str, &mut Reader<'a>) -> Result<()>,
+pub fn for_each_entry<'a>(
+    reader: &mut MsgpackReader<'a>,
+    mut visit: impl FnMut(&'a str, &mut MsgpackReader<'a>) -> Result<()>,
 ) -> Result<()> {
-    for _ in 0..reader.map()? {
-        let key = reader.text_item()?;
-        take(key, reader)?;
+    for _ in 0..reader.read_map_len()? {
+        let key = reader.read_string()?;
+        visit(key, reader)?;
     }
     Ok(())
 }
 
-/// Passes each item of an array to `take`, and returns the results.
+/// Passes each item of an array to `convert`, and returns the results.
 ///
 /// # Errors
 /// The errors of the function, and when the next item is not an array.
-pub fn each<T>(
-    reader: &mut Reader<'_>,
-    mut take: impl FnMut(Item<'_>) -> Result<T>,
+pub fn map_array<T>(
+    reader: &mut MsgpackReader<'_>,
+    mut convert: impl FnMut(MsgpackItem<'_>) -> Result<T>,
 ) -> Result<Vec<T>> {
     match reader.item()? {
-        Item::Array(length) => (0..length).map(|_| take(reader.item()?)).collect(),
+        MsgpackItem::Array(length) => (0..length).map(|_| convert(reader.item()?)).collect(),
         other => Err(other.unexpected("an array")),
     }
 }

@@ -2,21 +2,21 @@
 
 use foldhash::{HashMap, HashMapExt};
 
-use super::column::integers;
-use super::reader::{Item, Reader};
-use super::table::{each, same_length};
+use super::column::read_integers;
+use super::reader::{MsgpackItem, MsgpackReader};
+use super::table::{check_row_count, map_array};
 use super::{ColumnarError, Result};
 use crate::batch::TagSet;
 
 /// The values of a tag.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Tag {
+pub enum TagColumn {
     /// The same value for all rows.
-    One(String),
+    Constant(String),
     /// For each row the index of its value. An empty value means that the tag is missing.
-    Each {
+    PerRow {
         values: Vec<String>,
-        of_row: Vec<u32>,
+        value_indexes: Vec<u32>,
     },
 }
 
@@ -24,75 +24,84 @@ pub enum Tag {
 ///
 /// # Errors
 /// When the values are malformed, or their number differs from the number of rows.
-pub fn read_tag(mut reader: Reader<'_>, rows: usize) -> Result<Tag> {
-    let begin = reader.clone();
+pub fn read_tag(mut reader: MsgpackReader<'_>, rows: usize) -> Result<TagColumn> {
+    let start = reader.clone();
     match reader.item()? {
-        Item::Text("") => Err(ColumnarError::new("tag value cannot be empty")),
-        Item::Text(value) => Ok(Tag::One(value.to_owned())),
-        Item::Array(length) => {
-            same_length(rows, length)?;
-            read_each(reader, length)
+        MsgpackItem::Text("") => Err(ColumnarError::new("tag value cannot be empty")),
+        MsgpackItem::Text(value) => Ok(TagColumn::Constant(value.to_owned())),
+        MsgpackItem::Array(length) => {
+            check_row_count(rows, length)?;
+            read_per_row_tag(reader, length)
         }
-        Item::Map(keys) => read_places(reader, keys, rows),
-        _ => Err(begin
+        MsgpackItem::Map(keys) => read_dictionary_tag(reader, keys, rows),
+        _ => Err(start
             .clone()
             .item()?
             .unexpected("a string, an array or a map")),
     }
 }
 
-fn read_each(mut reader: Reader<'_>, length: usize) -> Result<Tag> {
-    let mut places: HashMap<&str, u32> = HashMap::new();
-    let (mut values, mut of_row) = (Vec::new(), Vec::with_capacity(length));
+fn read_per_row_tag(mut reader: MsgpackReader<'_>, length: usize) -> Result<TagColumn> {
+    let mut index_by_value: HashMap<&str, u32> = HashMap::new();
+    let (mut values, mut value_indexes) = (Vec::new(), Vec::with_capacity(length));
     for _ in 0..length {
-        let value = reader.text_item()?;
-        let place = *places.entry(value).or_insert_with(|| {
+        let value = reader.read_string()?;
+        let index = *index_by_value.entry(value).or_insert_with(|| {
             values.push(value.to_owned());
             values.len() as u32 - 1
         });
-        of_row.push(place);
+        value_indexes.push(index);
     }
-    Ok(Tag::Each { values, of_row })
+    Ok(TagColumn::PerRow {
+        values,
+        value_indexes,
+    })
 }
 
-fn read_places(mut reader: Reader<'_>, keys: usize, rows: usize) -> Result<Tag> {
+fn read_dictionary_tag(
+    mut reader: MsgpackReader<'_>,
+    keys: usize,
+    rows: usize,
+) -> Result<TagColumn> {
     let (mut values, mut index) = (None, None);
     for _ in 0..keys {
-        match reader.text_item()? {
+        match reader.read_string()? {
             "values" => {
-                let mut own = reader.skip()?;
-                values = Some(each(&mut own, |item| match item {
-                    Item::Text(value) => Ok(value.to_owned()),
+                let mut values_reader = reader.skip()?;
+                values = Some(map_array(&mut values_reader, |item| match item {
+                    MsgpackItem::Text(value) => Ok(value.to_owned()),
                     other => Err(other.unexpected("a string")),
                 })?);
             }
-            "index" => index = Some(integers(reader.skip()?)?),
+            "index" => index = Some(read_integers(reader.skip()?)?),
             other => return Err(ColumnarError::new(format!("unknown key {other:?}"))),
         }
     }
     let (Some(values), Some(index)) = (values, index) else {
         return Err(ColumnarError::new("the keys values and index are required"));
     };
-    same_length(rows, index.len())?;
-    let place = |(row, place): (usize, i64)| {
-        let found = usize::try_from(place).ok().filter(|at| *at < values.len());
-        found.map(|at| at as u32).ok_or_else(|| {
+    check_row_count(rows, index.len())?;
+    let check_index = |(row, value_index): (usize, i64)| {
+        let valid_index = usize::try_from(value_index)
+            .ok()
+            .filter(|position| *position < values.len());
+        valid_index.map(|position| position as u32).ok_or_else(|| {
             let message = format!(
-                "row {row}: index {place} is out of range for {} values",
+                "row {row}: index {value_index} is out of range for {} values",
                 values.len()
             );
-            ColumnarError::new(message).within("index")
+            ColumnarError::new(message).with_context("index")
         })
     };
-    let of_row: Result<Vec<u32>> = index.into_iter().enumerate().map(place).collect();
-    Ok(Tag::Each {
-        of_row: of_row?,
+    let value_indexes: Result<Vec<u32>> = index.into_iter().enumerate().map(check_index).collect();
+    Ok(TagColumn::PerRow {
+        value_indexes: value_indexes?,
         values,
     })
 }
 
 /// The maximum size of a table's tag sets in bytes: a long value that all rows share is repeated in each set.
-const SERIES_BYTES_MAX: usize = 256 << 20;
+const MAX_SERIES_BYTES: usize = 256 << 20;
 /// The approximate size of a tag in addition to its text.
 const TAG_BYTES: usize = 64;
 
@@ -100,55 +109,58 @@ const TAG_BYTES: usize = 64;
 ///
 /// # Errors
 /// When the tag sets would take too much memory.
-pub fn series(tags: &[(String, Tag)], rows: usize) -> Result<(Vec<TagSet>, Vec<u32>)> {
+pub fn build_series(tags: &[(String, TagColumn)], rows: usize) -> Result<(Vec<TagSet>, Vec<u32>)> {
     // The number of sets after adding a tag is not known in advance, but each set has at most all tags.
-    let of_all: usize = tags
+    let constant_tag_bytes: usize = tags
         .iter()
         .filter_map(|(key, tag)| match tag {
-            Tag::One(value) => Some(key.len() + value.len() + TAG_BYTES),
-            Tag::Each { .. } => None,
+            TagColumn::Constant(value) => Some(key.len() + value.len() + TAG_BYTES),
+            TagColumn::PerRow { .. } => None,
         })
         .sum();
-    let mut left = SERIES_BYTES_MAX;
+    let mut remaining_bytes = MAX_SERIES_BYTES;
     // Tags that differ between rows are added one by one. Each combination of the tags so far has a number; together
     // with the value of the next tag it determines the new number.
-    let mut of_row = vec![0_u32; rows];
+    let mut series_indexes = vec![0_u32; rows];
     let mut sets: Vec<TagSet> = vec![TagSet::default(); usize::from(rows > 0)];
     for (key, tag) in tags {
         match tag {
-            Tag::One(value) => {
+            TagColumn::Constant(value) => {
                 for set in &mut sets {
                     set.0.push((key.clone(), value.clone()));
                 }
             }
-            Tag::Each {
+            TagColumn::PerRow {
                 values,
-                of_row: places,
+                value_indexes,
             } => {
-                let mut numbers: HashMap<(u32, u32), u32> = HashMap::new();
-                let mut next: Vec<TagSet> = Vec::new();
-                for (own, place) in of_row.iter_mut().zip(places) {
-                    if !numbers.contains_key(&(*own, *place)) {
-                        let value = values[*place as usize].len();
-                        let taken = of_all + key.len() + value + TAG_BYTES;
-                        left = left.checked_sub(taken).ok_or_else(|| {
-                            ColumnarError::new("too many series with long tags for one request")
-                        })?;
+                let mut next_indexes: HashMap<(u32, u32), u32> = HashMap::new();
+                let mut next_sets: Vec<TagSet> = Vec::new();
+                for (series_index, value_index) in series_indexes.iter_mut().zip(value_indexes) {
+                    if !next_indexes.contains_key(&(*series_index, *value_index)) {
+                        let value_length = values[*value_index as usize].len();
+                        let set_bytes = constant_tag_bytes + key.len() + value_length + TAG_BYTES;
+                        remaining_bytes =
+                            remaining_bytes.checked_sub(set_bytes).ok_or_else(|| {
+                                ColumnarError::new("too many series with long tags for one request")
+                            })?;
                     }
-                    let number = *numbers.entry((*own, *place)).or_insert_with(|| {
-                        let mut set = sets[*own as usize].clone();
-                        let value = &values[*place as usize];
-                        if !value.is_empty() {
-                            set.0.push((key.clone(), value.clone()));
-                        }
-                        next.push(set);
-                        next.len() as u32 - 1
-                    });
-                    *own = number;
+                    let next_index = *next_indexes
+                        .entry((*series_index, *value_index))
+                        .or_insert_with(|| {
+                            let mut set = sets[*series_index as usize].clone();
+                            let value = &values[*value_index as usize];
+                            if !value.is_empty() {
+                                set.0.push((key.clone(), value.clone()));
+                            }
+                            next_sets.push(set);
+                            next_sets.len() as u32 - 1
+                        });
+                    *series_index = next_index;
                 }
-                sets = next;
+                sets = next_sets;
             }
         }
     }
-    Ok((sets, of_row))
+    Ok((sets, series_indexes))
 }

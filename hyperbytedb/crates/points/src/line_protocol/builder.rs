@@ -5,7 +5,7 @@ use std::hash::BuildHasher;
 use foldhash::quality::RandomState;
 use hashbrown::HashTable;
 
-use super::fields::{Value, unescape_string};
+use super::fields::{ParsedValue, unescape_string};
 use crate::batch::{FieldColumn, FieldType, Table, TagSet, Values};
 
 /// With this many columns a table keeps an index of them; below, they are
@@ -32,7 +32,7 @@ pub(super) struct TableBuilder {
     /// The columns of the latest row in the order of its line.
     order: Vec<u32>,
     /// The bytes of the lines of the rows.
-    bytes: usize,
+    line_bytes: usize,
 }
 
 struct ColumnBuilder {
@@ -56,7 +56,7 @@ impl TableBuilder {
             columns: Vec::new(),
             index: HashTable::new(),
             order: Vec::new(),
-            bytes: 0,
+            line_bytes: 0,
         }
     }
 
@@ -76,13 +76,13 @@ impl TableBuilder {
             .map(|&column| (column, self.columns[column as usize].label.as_deref()))
     }
 
-    /// Whether a further row of `fields` fields, read from `bytes` bytes, fits.
-    pub(super) fn has_room(&self, fields: usize, bytes: usize) -> bool {
+    /// Whether a further row of `field_count` fields, read from `bytes` bytes, fits.
+    pub(super) fn has_capacity(&self, field_count: usize, bytes: usize) -> bool {
         let rows = self.times.len() + 1;
-        let cells = rows.saturating_mul(self.columns.len() + fields);
-        let allowed = FREE_CELLS + (self.bytes + bytes).saturating_mul(CELLS_PER_BYTE);
-        let text = i32::MAX as usize - bytes.min(i32::MAX as usize);
-        cells <= allowed && self.bytes <= text
+        let cells = rows.saturating_mul(self.columns.len() + field_count);
+        let max_cells = FREE_CELLS + (self.line_bytes + bytes).saturating_mul(CELLS_PER_BYTE);
+        let max_text_bytes = i32::MAX as usize - bytes.min(i32::MAX as usize);
+        cells <= max_cells && self.line_bytes <= max_text_bytes
     }
 
     /// Adds a tag set that the table does not have yet, and returns its index.
@@ -92,43 +92,43 @@ impl TableBuilder {
     }
 
     /// The column of `name` and `field_type`, created when there is none.
-    pub(super) fn column(
+    pub(super) fn get_or_create_column(
         &mut self,
         name: &str,
         field_type: FieldType,
-        plain: bool,
+        is_plain: bool,
         hasher: &RandomState,
     ) -> u32 {
-        let found = if self.columns.len() < INDEXED_COLUMNS {
+        let existing = if self.columns.len() < INDEXED_COLUMNS {
             self.columns
                 .iter()
-                .position(|column| column.is(name, field_type))
-                .map(|at| at as u32)
+                .position(|column| column.matches(name, field_type))
+                .map(|index| index as u32)
         } else {
             self.index_columns(hasher);
             self.index
-                .find(hasher.hash_one((name, field_type)), |&at| {
-                    self.columns[at as usize].is(name, field_type)
+                .find(hasher.hash_one((name, field_type)), |&index| {
+                    self.columns[index as usize].matches(name, field_type)
                 })
                 .copied()
         };
-        found.unwrap_or_else(|| {
+        existing.unwrap_or_else(|| {
             self.columns
-                .push(ColumnBuilder::new(name, field_type, plain));
+                .push(ColumnBuilder::new(name, field_type, is_plain));
             self.columns.len() as u32 - 1
         })
     }
 
     /// Adds the new columns to the index.
     fn index_columns(&mut self, hasher: &RandomState) {
-        for at in self.index.len()..self.columns.len() {
+        for index in self.index.len()..self.columns.len() {
             let columns = &self.columns;
-            let hash = |at: u32| {
-                let column = &columns[at as usize];
+            let hash = |index: u32| {
+                let column = &columns[index as usize];
                 hasher.hash_one((column.name.as_str(), column.values.field_type()))
             };
             self.index
-                .insert_unique(hash(at as u32), at as u32, |&at| hash(at));
+                .insert_unique(hash(index as u32), index as u32, |&index| hash(index));
         }
     }
 
@@ -138,13 +138,13 @@ impl TableBuilder {
     }
 
     /// Whether `column` is of `field_type`.
-    pub(super) fn takes(&self, column: u32, field_type: FieldType) -> bool {
+    pub(super) fn has_type(&self, column: u32, field_type: FieldType) -> bool {
         self.columns[column as usize].values.field_type() == field_type
     }
 
     /// Sets a field of the row that [`end_row`](Self::end_row) will complete. `position` is its position in the line.
     /// The last of several values wins.
-    pub(super) fn set(&mut self, position: usize, column: u32, value: &Value<'_>) {
+    pub(super) fn set(&mut self, position: usize, column: u32, value: &ParsedValue<'_>) {
         let row = self.times.len();
         self.columns[column as usize].set(row, value);
         match self.order.get_mut(position) {
@@ -157,20 +157,20 @@ impl TableBuilder {
     pub(super) fn end_row(&mut self, series: u32, time: i64, bytes: usize) {
         self.series_of_row.push(series);
         self.times.push(time);
-        self.bytes += bytes;
+        self.line_bytes += bytes;
     }
 
     /// Returns the table collected so far and starts the next one.
     pub(super) fn finish(&mut self) -> Table {
         let rows = self.times.len();
         self.generation += 1;
-        self.bytes = 0;
+        self.line_bytes = 0;
         self.order.clear();
         self.index.clear();
         Table {
             measurement: self.measurement.clone(),
             series: std::mem::take(&mut self.series),
-            series_of_row: std::mem::take(&mut self.series_of_row),
+            series_indexes: std::mem::take(&mut self.series_of_row),
             times: std::mem::take(&mut self.times),
             fields: std::mem::take(&mut self.columns)
                 .into_iter()
@@ -181,22 +181,22 @@ impl TableBuilder {
 }
 
 impl ColumnBuilder {
-    fn new(name: &str, field_type: FieldType, plain: bool) -> ColumnBuilder {
+    fn new(name: &str, field_type: FieldType, is_plain: bool) -> ColumnBuilder {
         ColumnBuilder {
             name: name.to_owned(),
-            label: plain.then(|| [name.as_bytes(), b"="].concat().into_boxed_slice()),
+            label: is_plain.then(|| [name.as_bytes(), b"="].concat().into_boxed_slice()),
             values: Values::new(field_type),
             rows: 0,
             present: None,
         }
     }
 
-    fn is(&self, name: &str, field_type: FieldType) -> bool {
+    fn matches(&self, name: &str, field_type: FieldType) -> bool {
         self.values.field_type() == field_type && self.name == name
     }
 
     #[inline]
-    fn set(&mut self, row: usize, value: &Value<'_>) {
+    fn set(&mut self, row: usize, value: &ParsedValue<'_>) {
         if self.rows > row {
             self.replace_last(value);
             return;
@@ -209,11 +209,11 @@ impl ColumnBuilder {
         }
         self.rows += 1;
         match (&mut self.values, value) {
-            (Values::Float(values), Value::Float(value)) => values.push(*value),
-            (Values::Integer(values), Value::Integer(value)) => values.push(*value),
-            (Values::Unsigned(values), Value::Unsigned(value)) => values.push(*value),
-            (Values::Boolean(values), Value::Boolean(value)) => values.push(*value),
-            (Values::String(values), Value::String(value)) => {
+            (Values::Float(values), ParsedValue::Float(value)) => values.push(*value),
+            (Values::Integer(values), ParsedValue::Integer(value)) => values.push(*value),
+            (Values::Unsigned(values), ParsedValue::Unsigned(value)) => values.push(*value),
+            (Values::Boolean(values), ParsedValue::Boolean(value)) => values.push(*value),
+            (Values::String(values), ParsedValue::String(value)) => {
                 unescape_string(value, &mut values.data);
                 values.end_row();
             }
@@ -221,7 +221,7 @@ impl ColumnBuilder {
         }
     }
 
-    fn replace_last(&mut self, value: &Value<'_>) {
+    fn replace_last(&mut self, value: &ParsedValue<'_>) {
         self.rows -= 1;
         if let Some(present) = &mut self.present {
             present.pop();
@@ -258,12 +258,12 @@ impl ColumnBuilder {
 }
 
 /// The type of the column for `value`.
-pub(super) fn field_type(value: &Value<'_>) -> FieldType {
+pub(super) fn field_type(value: &ParsedValue<'_>) -> FieldType {
     match value {
-        Value::Float(_) => FieldType::Float,
-        Value::Integer(_) => FieldType::Integer,
-        Value::Unsigned(_) => FieldType::Unsigned,
-        Value::Boolean(_) => FieldType::Boolean,
-        Value::String(_) => FieldType::String,
+        ParsedValue::Float(_) => FieldType::Float,
+        ParsedValue::Integer(_) => FieldType::Integer,
+        ParsedValue::Unsigned(_) => FieldType::Unsigned,
+        ParsedValue::Boolean(_) => FieldType::Boolean,
+        ParsedValue::String(_) => FieldType::String,
     }
 }

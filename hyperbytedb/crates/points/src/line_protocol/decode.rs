@@ -7,12 +7,12 @@ use foldhash::quality::RandomState;
 use hashbrown::{HashMap, HashTable};
 
 use super::builder::{TableBuilder, field_type};
-use super::fields::{Field, FieldKey, FieldScan};
-use super::key::{Key, key_end, split_key, unescape_name, unescape_tag};
+use super::fields::{FieldKey, FieldScanner, ParsedField};
+use super::key::{KeyParts, key_end, split_key, unescape_name, unescape_tag};
 use super::line::{line_end, skip_blanks};
 use super::print::push_series;
 use super::time::scan_time;
-use super::{LineError, MAX_KEY_LENGTH, Precision, Reason};
+use super::{LineError, LineErrorKind, MAX_KEY_LENGTH, Precision};
 use crate::batch::{Batch, Table, TagSet};
 
 /// The maximum number of rejected lines that are reported individually; further ones are only counted.
@@ -30,7 +30,7 @@ pub struct DecodeOptions {
     pub max_points: usize,
     /// Whether `1u` is an unsigned integer. InfluxDB 1.x as distributed rejects
     /// it as `invalid number`.
-    pub unsigned: bool,
+    pub allow_unsigned: bool,
 }
 
 impl Default for DecodeOptions {
@@ -39,14 +39,14 @@ impl Default for DecodeOptions {
             precision: Precision::Nanosecond,
             default_time_ns: 0,
             max_points: usize::MAX,
-            unsigned: true,
+            allow_unsigned: true,
         }
     }
 }
 
 /// The contents of a body.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Decoded {
+pub struct DecodeResult {
     /// One row for each accepted line, in their order. A measurement whose rows
     /// have few fields in common may have several tables.
     pub batch: Batch,
@@ -55,7 +55,7 @@ pub struct Decoded {
     /// The number of all lines that do not parse.
     pub failed_lines: usize,
     /// The points that parse, but that no InfluxDB stores.
-    pub dropped: Dropped,
+    pub dropped: DroppedPoints,
     /// Lines that are neither blank nor comments.
     pub lines: usize,
     /// Lines that parse, dropped ones included.
@@ -64,7 +64,7 @@ pub struct Decoded {
     pub too_many_points: bool,
 }
 
-impl Decoded {
+impl DecodeResult {
     /// The texts of the errors, one per line, as InfluxDB returns them. `None` if every line parses.
     pub fn error_text(&self) -> Option<String> {
         let texts: Vec<String> = self.errors.iter().map(LineError::to_string).collect();
@@ -74,7 +74,7 @@ impl Decoded {
 
 /// Points that are rejected for their contents.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Dropped {
+pub struct DroppedPoints {
     pub points: usize,
     /// The reason that InfluxDB gives for all of them: the first tag called `time`, otherwise the first point whose
     /// only field is `time`.
@@ -85,7 +85,7 @@ pub struct Dropped {
 ///
 /// Memory is bounded by a small multiple of the body's length and about half a
 /// kilobyte for each distinct measurement.
-pub fn decode(body: &[u8], options: &DecodeOptions) -> Decoded {
+pub fn decode(body: &[u8], options: &DecodeOptions) -> DecodeResult {
     decode_with_aliases(body, options, &|_| None)
 }
 
@@ -94,14 +94,18 @@ pub type Aliases<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// As [`decode`], for a body that may have several names for one measurement. They must be replaced while decoding,
 /// because a batch keeps the order of lines only within a measurement.
-pub fn decode_with_aliases(body: &[u8], options: &DecodeOptions, aliases: Aliases<'_>) -> Decoded {
-    let mut decoder = Decoder::new(body, options, aliases);
+pub fn decode_with_aliases(
+    body: &[u8],
+    options: &DecodeOptions,
+    aliases: Aliases<'_>,
+) -> DecodeResult {
+    let mut decoder = LineDecoder::new(body, options, aliases);
     let mut fields = Vec::new();
-    let mut at = 0;
-    while at < body.len() {
-        let end = line_end(body, at);
-        let start = skip_blanks(&body[..end], at);
-        at = end + 1;
+    let mut position = 0;
+    while position < body.len() {
+        let end = line_end(body, position);
+        let start = skip_blanks(&body[..end], position);
+        position = end + 1;
         if matches!(body[..end].get(start), None | Some(b'#')) {
             continue;
         }
@@ -113,7 +117,7 @@ pub fn decode_with_aliases(body: &[u8], options: &DecodeOptions, aliases: Aliase
         if line.is_empty() {
             continue;
         }
-        if !decoder.line(line, &mut fields) {
+        if !decoder.decode_line(line, &mut fields) {
             decoder.decoded.too_many_points = true;
             break;
         }
@@ -123,30 +127,30 @@ pub fn decode_with_aliases(body: &[u8], options: &DecodeOptions, aliases: Aliase
 
 /// The table and series for the rows of a key, valid for one generation of the table.
 #[derive(Clone, Copy)]
-struct Place {
+struct SeriesLocation {
     table: u32,
     generation: u32,
     series: u32,
 }
 
-struct Decoder<'a> {
+struct LineDecoder<'a> {
     options: DecodeOptions,
     aliases: Aliases<'a>,
     default_time: i64,
     /// Whether the whole body is valid UTF-8.
-    utf8: bool,
+    is_utf8: bool,
     /// The keys as written, and in canonical form where that differs.
-    places: HashMap<Cow<'a, [u8]>, Place, RandomState>,
+    locations: HashMap<Cow<'a, [u8]>, SeriesLocation, RandomState>,
     hasher: RandomState,
     tables: Vec<TableBuilder>,
     /// The tables by measurement.
     table_index: HashTable<u32>,
     finished: Vec<Table>,
     /// The current key, if its location is not known yet.
-    key: Key<'a>,
-    time_tag: Option<String>,
-    time_field: Option<String>,
-    decoded: Decoded,
+    key: KeyParts<'a>,
+    time_tag_measurement: Option<String>,
+    time_field_measurement: Option<String>,
+    decoded: DecodeResult,
 }
 
 /// A valid line, apart from its fields.
@@ -157,35 +161,35 @@ struct Row<'a> {
     bytes: usize,
 }
 
-impl<'a> Decoder<'a> {
-    fn new(body: &'a [u8], options: &DecodeOptions, aliases: Aliases<'a>) -> Decoder<'a> {
+impl<'a> LineDecoder<'a> {
+    fn new(body: &'a [u8], options: &DecodeOptions, aliases: Aliases<'a>) -> LineDecoder<'a> {
         let hasher = RandomState::default();
-        Decoder {
+        LineDecoder {
             options: *options,
             aliases,
             default_time: options.precision.truncate(options.default_time_ns),
-            utf8: str::from_utf8(body).is_ok(),
-            places: HashMap::with_hasher(hasher.clone()),
+            is_utf8: str::from_utf8(body).is_ok(),
+            locations: HashMap::with_hasher(hasher.clone()),
             hasher,
             tables: Vec::new(),
             table_index: HashTable::new(),
             finished: Vec::new(),
-            key: Key::default(),
-            time_tag: None,
-            time_field: None,
-            decoded: Decoded::default(),
+            key: KeyParts::default(),
+            time_tag_measurement: None,
+            time_field_measurement: None,
+            decoded: DecodeResult::default(),
         }
     }
 
     /// Decodes one line; `fields` is a reusable buffer. Returns `false` if there are too many points.
-    fn line(&mut self, line: &'a [u8], fields: &mut Vec<Field<'a>>) -> bool {
+    fn decode_line(&mut self, decode_line: &'a [u8], fields: &mut Vec<ParsedField<'a>>) -> bool {
         self.decoded.lines += 1;
-        match self.point(line, fields) {
+        match self.decode_point(decode_line, fields) {
             Ok(accepted) => accepted,
             Err(reason) => {
                 self.decoded.failed_lines += 1;
                 if self.decoded.errors.len() < MAX_ERRORS {
-                    let line = String::from_utf8_lossy(line).into_owned();
+                    let line = String::from_utf8_lossy(decode_line).into_owned();
                     self.decoded.errors.push(LineError { line, reason });
                 }
                 true
@@ -193,31 +197,35 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn point(&mut self, line: &'a [u8], fields: &mut Vec<Field<'a>>) -> Result<bool, Reason> {
+    fn decode_point(
+        &mut self,
+        line: &'a [u8],
+        fields: &mut Vec<ParsedField<'a>>,
+    ) -> Result<bool, LineErrorKind> {
         let end = key_end(line);
         let key = &line[..end.unwrap_or(line.len())];
-        let mut place = end.and_then(|_| self.place(key));
-        if place.is_none() {
+        let mut location = end.and_then(|_| self.find_location(key));
+        if location.is_none() {
             split_key(key, end.is_some(), &mut self.key)?;
             if key.len() > MAX_KEY_LENGTH {
-                return Err(Reason::KeyTooLong(key.len()));
+                return Err(LineErrorKind::KeyTooLong(key.len()));
             }
         }
-        let scan = FieldScan {
+        let scan = FieldScanner {
             line,
             key_end: key.len(),
-            unsigned: self.options.unsigned,
+            allow_unsigned: self.options.allow_unsigned,
         };
-        let (fields_end, fault) = match place {
-            Some(place) => scan.scan(self.tables[place.table as usize].labels(), fields)?,
+        let (fields_end, value_error) = match location {
+            Some(location) => scan.scan(self.tables[location.table as usize].labels(), fields)?,
             None => scan.scan(std::iter::empty(), fields)?,
         };
         let time = scan_time(line, fields_end, self.options.precision)?;
-        if let Some(fault) = fault {
-            return Err(fault);
+        if let Some(value_error) = value_error {
+            return Err(value_error);
         }
-        if !self.utf8 && str::from_utf8(line).is_err() {
-            return Err(Reason::InvalidUtf8);
+        if !self.is_utf8 && str::from_utf8(line).is_err() {
+            return Err(LineErrorKind::InvalidUtf8);
         }
         if self.decoded.points == self.options.max_points {
             return Ok(false);
@@ -227,76 +235,78 @@ impl<'a> Decoder<'a> {
             time: time.unwrap_or(self.default_time),
             bytes: line.len() + 1,
         };
-        if let Some(known) = place
-            && self.make_room(known.table, fields.len(), row.bytes)
+        if let Some(cached) = location
+            && self.rotate_if_full(cached.table, fields.len(), row.bytes)
         {
             // The columns that the fields were matched with no longer exist.
             scan.scan(std::iter::empty(), fields)?;
             split_key(key, true, &mut self.key)?;
-            place = None;
+            location = None;
         }
-        self.store(&row, place, fields)?;
+        self.store(&row, location, fields)?;
         self.decoded.points += 1;
         Ok(true)
     }
 
     /// The table and series of a key that was seen before.
-    fn place(&self, key: &[u8]) -> Option<Place> {
-        let place = *self.places.get(key)?;
-        let current = self.tables[place.table as usize].generation == place.generation;
-        current.then_some(place)
+    fn find_location(&self, key: &[u8]) -> Option<SeriesLocation> {
+        let location = *self.locations.get(key)?;
+        let is_current = self.tables[location.table as usize].generation == location.generation;
+        is_current.then_some(location)
     }
 
     /// Starts another table if the next row does not fit. Returns true in that case.
-    fn make_room(&mut self, table: u32, fields: usize, bytes: usize) -> bool {
+    fn rotate_if_full(&mut self, table: u32, field_count: usize, bytes: usize) -> bool {
         let builder = &mut self.tables[table as usize];
-        let full = !builder.is_empty() && !builder.has_room(fields, bytes);
-        if full {
+        let is_full = !builder.is_empty() && !builder.has_capacity(field_count, bytes);
+        if is_full {
             self.finished.push(builder.finish());
         }
-        full
+        is_full
     }
 
     fn store(
         &mut self,
         row: &Row<'a>,
-        place: Option<Place>,
-        fields: &mut Vec<Field<'a>>,
-    ) -> Result<(), Reason> {
-        let table = match place {
-            Some(place) => place.table,
-            None => self.table()?,
+        location: Option<SeriesLocation>,
+        fields: &mut Vec<ParsedField<'a>>,
+    ) -> Result<(), LineErrorKind> {
+        let table = match location {
+            Some(location) => location.table,
+            None => self.get_or_create_table()?,
         };
-        if place.is_none() && self.key.tags.iter().any(|(key, _)| *key == b"time") {
+        if location.is_none() && self.key.tags.iter().any(|(key, _)| *key == b"time") {
             let measurement = &self.tables[table as usize].measurement;
             self.decoded.dropped.points += 1;
-            self.time_tag.get_or_insert_with(|| measurement.clone());
+            self.time_tag_measurement
+                .get_or_insert_with(|| measurement.clone());
             return Ok(());
         }
-        let given = fields.len();
+        let field_count = fields.len();
         fields.retain(|field| !is_time(field));
         if fields.is_empty() {
-            if given > 0 {
+            if field_count > 0 {
                 let measurement = &self.tables[table as usize].measurement;
                 self.decoded.dropped.points += 1;
-                self.time_field.get_or_insert_with(|| measurement.clone());
+                self.time_field_measurement
+                    .get_or_insert_with(|| measurement.clone());
                 // At this point InfluxDB has already added the series to its index.
-                if place.is_none() {
-                    self.series(table, row.key)?;
+                if location.is_none() {
+                    self.get_or_create_series(table, row.key)?;
                 }
             }
             return Ok(());
         }
-        let series = match place {
-            Some(place) => place.series,
+        let series = match location {
+            Some(location) => location.series,
             None => {
-                self.make_room(table, fields.len(), row.bytes);
-                self.series(table, row.key)?
+                self.rotate_if_full(table, fields.len(), row.bytes);
+                self.get_or_create_series(table, row.key)?
             }
         };
         let builder = &mut self.tables[table as usize];
         for (position, field) in fields.iter().enumerate() {
-            let column = column(builder, field, &self.hasher)?;
+            let column = resolve_column(builder, field, &self.hasher)?;
             builder.set(position, column, &field.value);
         }
         builder.end_row(series, row.time, row.bytes);
@@ -304,18 +314,18 @@ impl<'a> Decoder<'a> {
     }
 
     /// The table of the current measurement, created if necessary.
-    fn table(&mut self) -> Result<u32, Reason> {
+    fn get_or_create_table(&mut self) -> Result<u32, LineErrorKind> {
         let name = unescape_name(self.key.measurement);
-        let name = text(&name)?;
+        let name = as_utf8(&name)?;
         let aliased = (self.aliases)(name);
         let name = aliased.as_deref().unwrap_or(name);
         let (tables, hasher) = (&self.tables, &self.hasher);
-        let hash = |at: &u32| hasher.hash_one(tables[*at as usize].measurement.as_str());
-        let found = self.table_index.find(hasher.hash_one(name), |&at| {
-            tables[at as usize].measurement == name
+        let hash = |index: &u32| hasher.hash_one(tables[*index as usize].measurement.as_str());
+        let existing = self.table_index.find(hasher.hash_one(name), |&index| {
+            tables[index as usize].measurement == name
         });
-        if let Some(found) = found {
-            return Ok(*found);
+        if let Some(existing) = existing {
+            return Ok(*existing);
         }
         let table = tables.len() as u32;
         self.table_index
@@ -325,55 +335,57 @@ impl<'a> Decoder<'a> {
     }
 
     /// The index of the current series in `table`, added if necessary.
-    fn series(&mut self, table: u32, key: &'a [u8]) -> Result<u32, Reason> {
+    fn get_or_create_series(&mut self, table: u32, key: &'a [u8]) -> Result<u32, LineErrorKind> {
         let mut tags = Vec::with_capacity(self.key.tags.len());
         for (key, value) in &self.key.tags {
             let (key, value) = (unescape_tag(key), unescape_tag(value));
-            tags.push((text(&key)?.to_owned(), text(&value)?.to_owned()));
+            tags.push((as_utf8(&key)?.to_owned(), as_utf8(&value)?.to_owned()));
         }
-        let sorted = tags.is_sorted();
-        if !sorted {
+        let is_sorted = tags.is_sorted();
+        if !is_sorted {
             tags.sort_unstable();
         }
         let builder = &mut self.tables[table as usize];
         let mut canonical = None;
-        if !sorted || key.contains(&b'\\') || self.key.measurement != builder.measurement.as_bytes()
+        if !is_sorted
+            || key.contains(&b'\\')
+            || self.key.measurement != builder.measurement.as_bytes()
         {
-            let mut written = Vec::with_capacity(key.len());
-            push_series(&mut written, &builder.measurement, &tags);
-            canonical = Some(written).filter(|written| written != key);
+            let mut canonical_key = Vec::with_capacity(key.len());
+            push_series(&mut canonical_key, &builder.measurement, &tags);
+            canonical = Some(canonical_key).filter(|canonical_key| canonical_key != key);
         }
-        if let Some(written) = &canonical
-            && let Some(place) = self.places.get(written.as_slice()).copied()
-            && place.generation == builder.generation
+        if let Some(canonical_key) = &canonical
+            && let Some(location) = self.locations.get(canonical_key.as_slice()).copied()
+            && location.generation == builder.generation
         {
-            self.places.insert(Cow::Borrowed(key), place);
-            return Ok(place.series);
+            self.locations.insert(Cow::Borrowed(key), location);
+            return Ok(location.series);
         }
-        let place = Place {
+        let location = SeriesLocation {
             table,
             generation: builder.generation,
             series: builder.add_series(TagSet(tags)),
         };
-        if let Some(written) = canonical {
-            self.places.insert(Cow::Owned(written), place);
+        if let Some(canonical_key) = canonical {
+            self.locations.insert(Cow::Owned(canonical_key), location);
         }
-        self.places.insert(Cow::Borrowed(key), place);
-        Ok(place.series)
+        self.locations.insert(Cow::Borrowed(key), location);
+        Ok(location.series)
     }
 
-    fn finish(mut self) -> Decoded {
+    fn finish(mut self) -> DecodeResult {
         let unfinished = self.tables.iter_mut().filter(|table| table.has_series());
         self.finished.extend(unfinished.map(TableBuilder::finish));
         self.decoded.batch = Batch {
             tables: self.finished,
         };
-        let tag = self.time_tag.map(|measurement| {
+        let tag = self.time_tag_measurement.map(|measurement| {
             format!(
                 "invalid tag key: input tag \"time\" on measurement \"{measurement}\" is invalid"
             )
         });
-        let field = self.time_field.map(|measurement| {
+        let field = self.time_field_measurement.map(|measurement| {
             format!("invalid field name: input field \"time\" on measurement \"{measurement}\" is invalid")
         });
         self.decoded.dropped.reason = tag.or(field);
@@ -382,34 +394,36 @@ impl<'a> Decoder<'a> {
 }
 
 /// The column of a field, created if necessary.
-fn column(
+fn resolve_column(
     builder: &mut TableBuilder,
-    field: &Field<'_>,
+    field: &ParsedField<'_>,
     hasher: &RandomState,
-) -> Result<u32, Reason> {
+) -> Result<u32, LineErrorKind> {
     let field_type = field_type(&field.value);
     match field.key {
-        FieldKey::Column(column) if builder.takes(column, field_type) => Ok(column),
+        FieldKey::Column(column) if builder.has_type(column, field_type) => Ok(column),
         FieldKey::Column(column) => {
             let name = builder.name(column).to_owned();
-            Ok(builder.column(&name, field_type, true, hasher))
+            Ok(builder.get_or_create_column(&name, field_type, true, hasher))
         }
-        FieldKey::Plain(key) => Ok(builder.column(text(key)?, field_type, true, hasher)),
+        FieldKey::Plain(key) => {
+            Ok(builder.get_or_create_column(as_utf8(key)?, field_type, true, hasher))
+        }
         FieldKey::Escaped(key) => {
             let name = unescape_name(key);
-            Ok(builder.column(text(&name)?, field_type, false, hasher))
+            Ok(builder.get_or_create_column(as_utf8(&name)?, field_type, false, hasher))
         }
     }
 }
 
 /// InfluxDB drops fields called `time`, since that is the name of a point's time.
-fn is_time(field: &Field<'_>) -> bool {
+fn is_time(field: &ParsedField<'_>) -> bool {
     match field.key {
         FieldKey::Column(_) => false,
         FieldKey::Plain(key) | FieldKey::Escaped(key) => key == b"time",
     }
 }
 
-fn text(bytes: &[u8]) -> Result<&str, Reason> {
-    str::from_utf8(bytes).map_err(|_| Reason::InvalidUtf8)
+fn as_utf8(bytes: &[u8]) -> Result<&str, LineErrorKind> {
+    str::from_utf8(bytes).map_err(|_| LineErrorKind::InvalidUtf8)
 }

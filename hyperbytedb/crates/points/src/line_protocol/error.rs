@@ -12,7 +12,7 @@ pub struct LineError {
     /// The line without the blanks before it. Invalid UTF-8 is replaced by
     /// U+FFFD.
     pub line: String,
-    pub reason: Reason,
+    pub reason: LineErrorKind,
 }
 
 impl fmt::Display for LineError {
@@ -25,7 +25,7 @@ impl std::error::Error for LineError {}
 
 /// The reason of a [`LineError`].
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum Reason {
+pub enum LineErrorKind {
     #[error("missing measurement")]
     MissingMeasurement,
     #[error("missing tag key")]

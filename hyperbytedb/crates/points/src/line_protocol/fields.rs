@@ -4,14 +4,14 @@ use memchr::memchr2;
 
 use super::key::find_unescaped;
 use super::line::skip_blanks;
-use super::number::{boolean, scan_boolean, scan_number};
-use super::{MAX_KEY_LENGTH, Reason};
+use super::number::{parse_boolean, scan_boolean, scan_number};
+use super::{LineErrorKind, MAX_KEY_LENGTH};
 
 /// A field of the current line.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct Field<'a> {
+pub(super) struct ParsedField<'a> {
     pub(super) key: FieldKey<'a>,
-    pub(super) value: Value<'a>,
+    pub(super) value: ParsedValue<'a>,
 }
 
 /// How to find a field's column.
@@ -27,7 +27,7 @@ pub(super) enum FieldKey<'a> {
 
 /// The value of a field.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Value<'a> {
+pub(super) enum ParsedValue<'a> {
     Float(f64),
     Integer(i64),
     Unsigned(u64),
@@ -37,14 +37,14 @@ pub(super) enum Value<'a> {
 }
 
 /// The position of a line's fields, and the options for reading them.
-pub(super) struct FieldScan<'a> {
+pub(super) struct FieldScanner<'a> {
     pub(super) line: &'a [u8],
     /// The end of measurement and tags.
     pub(super) key_end: usize,
-    pub(super) unsigned: bool,
+    pub(super) allow_unsigned: bool,
 }
 
-impl<'a> FieldScan<'a> {
+impl<'a> FieldScanner<'a> {
     /// Reads the fields into `fields`. Returns their end, and the error of a value, which counts if the line has no
     /// other error. `labels` are the `key=` texts of the previous row, in its order.
     ///
@@ -53,8 +53,8 @@ impl<'a> FieldScan<'a> {
     pub(super) fn scan<'l>(
         &self,
         labels: impl Iterator<Item = (u32, Option<&'l [u8]>)>,
-        fields: &mut Vec<Field<'a>>,
-    ) -> Result<(usize, Option<Reason>), Reason> {
+        fields: &mut Vec<ParsedField<'a>>,
+    ) -> Result<(usize, Option<LineErrorKind>), LineErrorKind> {
         let start = skip_blanks(self.line, self.key_end);
         fields.clear();
         if let Some(end) = self.scan_plain(start, labels, fields)
@@ -64,66 +64,71 @@ impl<'a> FieldScan<'a> {
         }
         fields.clear();
         let end = self.check(start)?;
-        let fault = self.split(&self.line[start..end], fields)?;
-        Ok((end, fault))
+        let value_error = self.split(&self.line[start..end], fields)?;
+        Ok((end, value_error))
     }
 
     fn scan_plain<'l>(
         &self,
         start: usize,
         mut labels: impl Iterator<Item = (u32, Option<&'l [u8]>)>,
-        fields: &mut Vec<Field<'a>>,
+        fields: &mut Vec<ParsedField<'a>>,
     ) -> Option<usize> {
         let line = self.line;
-        let mut at = start;
+        let mut position = start;
         loop {
-            let rest = &line[at..];
-            let (key, value_at) = match labels.next() {
+            let rest = &line[position..];
+            let (key, value_start) = match labels.next() {
                 Some((column, Some(label))) if rest.starts_with(label) => {
-                    (FieldKey::Column(column), at + label.len())
+                    (FieldKey::Column(column), position + label.len())
                 }
                 _ => {
-                    let stop = rest
+                    let key_length = rest
                         .iter()
                         .position(|byte| matches!(byte, b'=' | b',' | b' ' | b'\\' | b'"'))?;
-                    if stop == 0 || rest[stop] != b'=' {
+                    if key_length == 0 || rest[key_length] != b'=' {
                         return None;
                     }
-                    (FieldKey::Plain(&rest[..stop]), at + stop + 1)
+                    (
+                        FieldKey::Plain(&rest[..key_length]),
+                        position + key_length + 1,
+                    )
                 }
             };
-            let (end, value) = match line.get(value_at)? {
-                b'0'..=b'9' | b'.' | b'-' => scan_number(line, value_at, self.unsigned).ok()?,
-                b'"' => scan_string(line, value_at)?,
-                _ => scan_boolean(line, value_at).ok()?,
+            let (end, value) = match line.get(value_start)? {
+                b'0'..=b'9' | b'.' | b'-' => {
+                    scan_number(line, value_start, self.allow_unsigned).ok()?
+                }
+                b'"' => scan_string(line, value_start)?,
+                _ => scan_boolean(line, value_start).ok()?,
             };
-            fields.push(Field { key, value });
+            fields.push(ParsedField { key, value });
             match line.get(end) {
                 None | Some(b' ') => return Some(end),
-                Some(b',') => at = end + 1,
+                Some(b',') => position = end + 1,
                 Some(_) => return None,
             }
         }
     }
 
     /// InfluxDB's first pass: finds the end of the fields and rejects invalid ones.
-    fn check(&self, start: usize) -> Result<usize, Reason> {
+    fn check(&self, start: usize) -> Result<usize, LineErrorKind> {
         let line = self.line;
-        let mut at = start;
+        let mut position = start;
         let mut quoted = false;
         let mut equals = 0usize;
         let mut commas = 0usize;
-        while let Some(&byte) = line.get(at) {
+        while let Some(&byte) = line.get(position) {
             match byte {
-                b'\\' if at + 1 < line.len() => {
-                    at += 2;
+                b'\\' if position + 1 < line.len() => {
+                    position += 2;
                     continue;
                 }
                 b'"' if equals > commas => quoted = !quoted,
                 b'=' if !quoted => {
                     equals += 1;
-                    if let Some(end) = self.check_value(at)? {
-                        at = end;
+                    if let Some(end) = self.check_value(position)? {
+                        position = end;
                         continue;
                     }
                 }
@@ -131,28 +136,28 @@ impl<'a> FieldScan<'a> {
                 b' ' if !quoted => break,
                 _ => {}
             }
-            at += 1;
+            position += 1;
         }
         if quoted {
-            return Err(Reason::UnbalancedQuotes);
+            return Err(LineErrorKind::UnbalancedQuotes);
         }
         if equals == 0 || commas != equals - 1 {
-            return Err(Reason::InvalidFieldFormat);
+            return Err(LineErrorKind::InvalidFieldFormat);
         }
-        Ok(at)
+        Ok(position)
     }
 
     /// Checks the text around the `=` at `equals`. Returns the end of the value unless it is a string.
-    fn check_value(&self, equals: usize) -> Result<Option<usize>, Reason> {
+    fn check_value(&self, equals: usize) -> Result<Option<usize>, LineErrorKind> {
         let line = self.line;
-        let before = |distance: usize| equals.checked_sub(distance).map(|at| line[at]);
-        if matches!(before(1), Some(b' ' | b',')) && before(2) != Some(b'\\') {
-            return Err(Reason::MissingFieldKey);
+        let byte_before = |distance: usize| equals.checked_sub(distance).map(|index| line[index]);
+        if matches!(byte_before(1), Some(b' ' | b',')) && byte_before(2) != Some(b'\\') {
+            return Err(LineErrorKind::MissingFieldKey);
         }
         match line.get(equals + 1) {
-            None | Some(b',' | b' ') => Err(Reason::MissingFieldValue),
+            None | Some(b',' | b' ') => Err(LineErrorKind::MissingFieldValue),
             Some(b'0'..=b'9' | b'.' | b'-' | b'N' | b'n') => {
-                let (end, _) = scan_number(line, equals + 1, self.unsigned)?;
+                let (end, _) = scan_number(line, equals + 1, self.allow_unsigned)?;
                 Ok(Some(end))
             }
             Some(b'"') => Ok(None),
@@ -167,86 +172,89 @@ impl<'a> FieldScan<'a> {
     fn split(
         &self,
         mut text: &'a [u8],
-        fields: &mut Vec<Field<'a>>,
-    ) -> Result<Option<Reason>, Reason> {
-        let mut fault = None;
+        fields: &mut Vec<ParsedField<'a>>,
+    ) -> Result<Option<LineErrorKind>, LineErrorKind> {
+        let mut value_error = None;
         while !text.is_empty() {
             let equals = find_unescaped(text, 0, b'=').unwrap_or(text.len());
             let key = &text[..equals];
             if equals + 2 > text.len() {
-                return Err(Reason::FieldWithoutValue(lossy(key)));
+                return Err(LineErrorKind::FieldWithoutValue(lossy(key)));
             }
             let length = self.key_end + 4 + key.len();
             if length > MAX_KEY_LENGTH {
-                return Err(Reason::KeyTooLong(length));
+                return Err(LineErrorKind::KeyTooLong(length));
             }
             if key.is_empty() {
-                fault.get_or_insert(Reason::MissingFieldKey);
+                value_error.get_or_insert(LineErrorKind::MissingFieldKey);
             }
             let rest = &text[equals + 1..];
             let end = value_end(rest);
             // An empty value has no type, and InfluxDB ignores its field.
             if end > 0 {
                 let key = FieldKey::Escaped(key);
-                match self.value(&rest[..end]) {
-                    Ok(value) => fields.push(Field { key, value }),
-                    Err(reason) => drop(fault.get_or_insert(reason)),
+                match self.parse_value(&rest[..end]) {
+                    Ok(value) => fields.push(ParsedField { key, value }),
+                    Err(reason) => drop(value_error.get_or_insert(reason)),
                 }
             }
             text = rest.get(end + 1..).unwrap_or_default();
         }
-        Ok(fault)
+        Ok(value_error)
     }
 
-    fn value(&self, text: &'a [u8]) -> Result<Value<'a>, Reason> {
+    fn parse_value(&self, text: &'a [u8]) -> Result<ParsedValue<'a>, LineErrorKind> {
         match text {
-            [b'"'] => Err(Reason::UnbalancedQuotes),
+            [b'"'] => Err(LineErrorKind::UnbalancedQuotes),
             // The last byte counts as the closing quote, whatever it is. If it is part of a character, the remaining
             // text is invalid.
-            [b'"', .., 0x80..=0xff] => Err(Reason::InvalidUtf8),
-            [b'"', inner @ .., _] => Ok(Value::String(inner)),
+            [b'"', .., 0x80..=0xff] => Err(LineErrorKind::InvalidUtf8),
+            [b'"', inner @ .., _] => Ok(ParsedValue::String(inner)),
             [
                 b'0'..=b'9' | b'.' | b'-' | b'n' | b'N' | b'i' | b'I' | b'u',
                 ..,
             ] => {
-                let (end, value) = scan_number(text, 0, self.unsigned)?;
+                let (end, value) = scan_number(text, 0, self.allow_unsigned)?;
                 if end < text.len() {
-                    return Err(Reason::InvalidNumber);
+                    return Err(LineErrorKind::InvalidNumber);
                 }
                 Ok(value)
             }
-            _ => boolean(text)
-                .map(Value::Boolean)
-                .ok_or(Reason::InvalidBoolean),
+            _ => parse_boolean(text)
+                .map(ParsedValue::Boolean)
+                .ok_or(LineErrorKind::InvalidBoolean),
         }
     }
 }
 
 /// Reads the string whose opening quote is at `start`, if it is closed.
-fn scan_string(line: &[u8], start: usize) -> Option<(usize, Value<'_>)> {
-    let mut at = start + 1;
+fn scan_string(line: &[u8], start: usize) -> Option<(usize, ParsedValue<'_>)> {
+    let mut position = start + 1;
     loop {
-        at += memchr2(b'"', b'\\', line.get(at..)?)?;
-        if line[at] == b'"' {
-            return Some((at + 1, Value::String(&line[start + 1..at])));
+        position += memchr2(b'"', b'\\', line.get(position..)?)?;
+        if line[position] == b'"' {
+            return Some((
+                position + 1,
+                ParsedValue::String(&line[start + 1..position]),
+            ));
         }
-        at += 2;
+        position += 2;
     }
 }
 
 fn value_end(text: &[u8]) -> usize {
-    let mut at = 0;
+    let mut position = 0;
     let mut quoted = false;
-    while let Some(&byte) = text.get(at) {
+    while let Some(&byte) = text.get(position) {
         match byte {
-            b'\\' if matches!(text.get(at + 1), Some(b'"' | b'\\')) => at += 1,
+            b'\\' if matches!(text.get(position + 1), Some(b'"' | b'\\')) => position += 1,
             b'"' => quoted = !quoted,
             b',' if !quoted => break,
             _ => {}
         }
-        at += 1;
+        position += 1;
     }
-    at
+    position
 }
 
 fn lossy(bytes: &[u8]) -> String {
@@ -255,16 +263,16 @@ fn lossy(bytes: &[u8]) -> String {
 
 /// Appends the text between the quotes of a string. A backslash escapes only a quote or a backslash.
 pub(super) fn unescape_string(mut text: &[u8], out: &mut Vec<u8>) {
-    while let Some(at) = memchr::memchr(b'\\', text) {
-        match text.get(at + 1) {
+    while let Some(position) = memchr::memchr(b'\\', text) {
+        match text.get(position + 1) {
             Some(next @ (b'"' | b'\\')) => {
-                out.extend_from_slice(&text[..at]);
+                out.extend_from_slice(&text[..position]);
                 out.push(*next);
-                text = &text[at + 2..];
+                text = &text[position + 2..];
             }
             _ => {
-                out.extend_from_slice(&text[..=at]);
-                text = &text[at + 1..];
+                out.extend_from_slice(&text[..=position]);
+                text = &text[position + 1..];
             }
         }
     }

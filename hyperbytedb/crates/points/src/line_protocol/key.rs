@@ -4,17 +4,17 @@ use std::borrow::Cow;
 
 use memchr::{memchr, memchr_iter};
 
-use super::Reason;
+use super::LineErrorKind;
 
 /// The end (exclusive) of measurement and tags by InfluxDB's rule: the first space without a backslash before it.
 /// `None` if the line has none.
 pub(super) fn key_end(line: &[u8]) -> Option<usize> {
-    memchr_iter(b' ', line).find(|&at| at == 0 || line[at - 1] != b'\\')
+    memchr_iter(b' ', line).find(|&index| index == 0 || line[index - 1] != b'\\')
 }
 
 /// The parts of a key as written, escapes included.
 #[derive(Default)]
-pub(super) struct Key<'a> {
+pub(super) struct KeyParts<'a> {
     pub(super) measurement: &'a [u8],
     /// Keys and values in the order of the line.
     pub(super) tags: Vec<(&'a [u8], &'a [u8])>,
@@ -25,11 +25,11 @@ pub(super) struct Key<'a> {
 pub(super) fn split_key<'a>(
     key: &'a [u8],
     complete: bool,
-    parts: &mut Key<'a>,
-) -> Result<(), Reason> {
+    parts: &mut KeyParts<'a>,
+) -> Result<(), LineErrorKind> {
     parts.tags.clear();
     if matches!(key.first(), None | Some(b',')) {
-        return Err(Reason::MissingMeasurement);
+        return Err(LineErrorKind::MissingMeasurement);
     }
     let comma = find_unescaped(key, 1, b',');
     parts.measurement = &key[..comma.unwrap_or(key.len())];
@@ -37,12 +37,12 @@ pub(super) fn split_key<'a>(
         return if complete {
             Ok(())
         } else {
-            Err(Reason::MissingFields)
+            Err(LineErrorKind::MissingFields)
         };
     };
     split_tags(&key[comma + 1..], complete, &mut parts.tags)?;
     if has_duplicates(&parts.tags) {
-        return Err(Reason::DuplicateTags);
+        return Err(LineErrorKind::DuplicateTags);
     }
     Ok(())
 }
@@ -51,24 +51,24 @@ fn split_tags<'a>(
     mut rest: &'a [u8],
     complete: bool,
     tags: &mut Vec<(&'a [u8], &'a [u8])>,
-) -> Result<(), Reason> {
+) -> Result<(), LineErrorKind> {
     loop {
         if matches!(rest.first(), None | Some(b',' | b'=')) {
-            return Err(Reason::MissingTagKey);
+            return Err(LineErrorKind::MissingTagKey);
         }
         let equals = (1..rest.len())
-            .find(|&at| matches!(rest[at], b',' | b'=') && rest[at - 1] != b'\\')
-            .filter(|&at| rest[at] == b'=')
-            .ok_or(Reason::MissingTagValue)?;
+            .find(|&index| matches!(rest[index], b',' | b'=') && rest[index - 1] != b'\\')
+            .filter(|&index| rest[index] == b'=')
+            .ok_or(LineErrorKind::MissingTagValue)?;
         let tail = &rest[equals + 1..];
         if matches!(tail.first(), None | Some(b',')) {
-            return Err(Reason::MissingTagValue);
+            return Err(LineErrorKind::MissingTagValue);
         }
         // The first byte of a value is not checked: `t==1` has the value `=1`.
-        let end =
-            (1..tail.len()).find(|&at| matches!(tail[at], b',' | b'=') && tail[at - 1] != b'\\');
+        let end = (1..tail.len())
+            .find(|&index| matches!(tail[index], b',' | b'=') && tail[index - 1] != b'\\');
         match end {
-            Some(end) if tail[end] == b'=' => return Err(Reason::InvalidTagFormat),
+            Some(end) if tail[end] == b'=' => return Err(LineErrorKind::InvalidTagFormat),
             Some(end) => {
                 tags.push((&rest[..equals], &tail[..end]));
                 rest = &tail[end + 1..];
@@ -77,7 +77,7 @@ fn split_tags<'a>(
                 tags.push((&rest[..equals], tail));
                 return Ok(());
             }
-            None => return Err(Reason::MissingFields),
+            None => return Err(LineErrorKind::MissingFields),
         }
     }
 }
@@ -91,11 +91,11 @@ fn has_duplicates(tags: &[(&[u8], &[u8])]) -> bool {
     keys.windows(2).any(|pair| pair[0] == pair[1])
 }
 
-/// The first `stop` at or after `from` without a backslash before it.
-pub(super) fn find_unescaped(text: &[u8], from: usize, stop: u8) -> Option<usize> {
-    memchr_iter(stop, text.get(from..)?)
-        .map(|at| from + at)
-        .find(|&at| at == 0 || text[at - 1] != b'\\')
+/// The first `needle` at or after `from` without a backslash before it.
+pub(super) fn find_unescaped(text: &[u8], from: usize, needle: u8) -> Option<usize> {
+    memchr_iter(needle, text.get(from..)?)
+        .map(|index| from + index)
+        .find(|&index| index == 0 || text[index - 1] != b'\\')
 }
 
 /// Removes the backslash before each byte of `escaped`.
@@ -103,21 +103,21 @@ fn unescape<'a>(text: &'a [u8], escaped: &[u8]) -> Cow<'a, [u8]> {
     if memchr(b'\\', text).is_none() {
         return Cow::Borrowed(text);
     }
-    let mut plain = Vec::with_capacity(text.len());
-    let mut at = 0;
-    while let Some(&byte) = text.get(at) {
-        match text.get(at + 1) {
+    let mut unescaped = Vec::with_capacity(text.len());
+    let mut position = 0;
+    while let Some(&byte) = text.get(position) {
+        match text.get(position + 1) {
             Some(next) if byte == b'\\' && escaped.contains(next) => {
-                plain.push(*next);
-                at += 2;
+                unescaped.push(*next);
+                position += 2;
             }
             _ => {
-                plain.push(byte);
-                at += 1;
+                unescaped.push(byte);
+                position += 1;
             }
         }
     }
-    Cow::Owned(plain)
+    Cow::Owned(unescaped)
 }
 
 /// The unescaped name of a measurement or field key.

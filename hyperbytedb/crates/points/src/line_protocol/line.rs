@@ -3,11 +3,11 @@
 use memchr::{memchr, memchr2};
 
 /// Spaces, tabs and NUL, which InfluxDB skips between the parts of a line.
-pub(super) fn skip_blanks(text: &[u8], mut at: usize) -> usize {
-    while let Some(b' ' | b'\t' | 0) = text.get(at) {
-        at += 1;
+pub(super) fn skip_blanks(text: &[u8], mut position: usize) -> usize {
+    while let Some(b' ' | b'\t' | 0) = text.get(position) {
+        position += 1;
     }
-    at
+    position
 }
 
 /// The end (exclusive) of the line that starts at `start`: a newline, or the
@@ -22,22 +22,22 @@ pub(super) fn line_end(body: &[u8], start: usize) -> usize {
 }
 
 /// Returns true if the text contains a complete line. A newline in a quoted field value does not end a line.
-pub fn is_whole(text: &[u8]) -> bool {
+pub fn is_complete_line(text: &[u8]) -> bool {
     line_end(text, 0) < text.len()
 }
 
 /// Follows quotes and escapes like InfluxDB does before it parses a line. Here the first space and the numbers of `=`
 /// and `,` decide where a field value is, which may differ from the later parse.
 fn quoted_line_end(body: &[u8], start: usize) -> usize {
-    let mut at = start;
+    let mut position = start;
     let mut quoted = false;
     let mut in_fields = false;
     let mut equals = 0usize;
     let mut commas = 0usize;
-    while let Some(&byte) = body.get(at) {
+    while let Some(&byte) = body.get(position) {
         match byte {
-            b'\\' if at + 2 < body.len() => {
-                at += 2;
+            b'\\' if position + 2 < body.len() => {
+                position += 2;
                 continue;
             }
             b'\n' if !quoted => break,
@@ -47,7 +47,7 @@ fn quoted_line_end(body: &[u8], start: usize) -> usize {
             b'"' if in_fields && equals > commas => quoted = !quoted,
             _ => {}
         }
-        at += 1;
+        position += 1;
     }
-    at
+    position
 }

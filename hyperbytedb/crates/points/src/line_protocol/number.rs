@@ -1,10 +1,10 @@
 //! Reads numbers and booleans of field values.
 
-use super::Reason;
-use super::fields::Value;
+use super::LineErrorKind;
+use super::fields::ParsedValue;
 
 /// The integer with the given `digits`, which must contain only digits.
-pub(super) fn integer(negative: bool, digits: &[u8]) -> Option<i64> {
+pub(super) fn parse_integer(negative: bool, digits: &[u8]) -> Option<i64> {
     // Eighteen digits, enough for nearly every number, cannot overflow.
     if digits.len() <= 18 {
         let magnitude = digits
@@ -23,22 +23,22 @@ pub(super) fn integer(negative: bool, digits: &[u8]) -> Option<i64> {
     })
 }
 
-fn unsigned(digits: &[u8]) -> Option<u64> {
+fn parse_unsigned(digits: &[u8]) -> Option<u64> {
     digits.iter().try_fold(0u64, |sum, digit| {
         sum.checked_mul(10)?.checked_add(u64::from(digit - b'0'))
     })
 }
 
-fn text(bytes: &[u8]) -> String {
+fn lossy_string(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
 /// The characters seen in a number before its end.
 #[derive(Default)]
-struct Seen {
+struct NumberSyntax {
     suffix: Option<u8>,
-    decimal: bool,
-    scientific: bool,
+    has_decimal_point: bool,
+    has_exponent: bool,
 }
 
 /// Reads the number at `start`, which ends at a comma, a space or the end of the line. Also returns its end.
@@ -46,85 +46,94 @@ pub(super) fn scan_number(
     line: &[u8],
     start: usize,
     unsigned_allowed: bool,
-) -> Result<(usize, Value<'static>), Reason> {
+) -> Result<(usize, ParsedValue<'static>), LineErrorKind> {
     let negative = line.get(start) == Some(&b'-');
-    let mut at = start + usize::from(negative);
-    let digits = at;
-    while let Some(b'0'..=b'9') = line.get(at) {
-        at += 1;
+    let mut position = start + usize::from(negative);
+    let digits_start = position;
+    while let Some(b'0'..=b'9') = line.get(position) {
+        position += 1;
     }
     // Plain integers are recognised without reading any byte twice.
-    if at > digits
-        && line.get(at) == Some(&b'i')
-        && matches!(line.get(at + 1), None | Some(b',' | b' '))
+    if position > digits_start
+        && line.get(position) == Some(&b'i')
+        && matches!(line.get(position + 1), None | Some(b',' | b' '))
     {
-        return match integer(negative, &line[digits..at]) {
-            Some(value) => Ok((at + 1, Value::Integer(value))),
-            None => Err(Reason::IntegerOutOfRange(text(&line[start..at]))),
+        return match parse_integer(negative, &line[digits_start..position]) {
+            Some(value) => Ok((position + 1, ParsedValue::Integer(value))),
+            None => Err(LineErrorKind::IntegerOutOfRange(lossy_string(
+                &line[start..position],
+            ))),
         };
     }
-    let mut seen = Seen::default();
-    while let Some(&byte) = line.get(at) {
+    let mut syntax = NumberSyntax::default();
+    while let Some(&byte) = line.get(position) {
         match byte {
             b',' | b' ' => break,
-            b'i' | b'u' if at > start && seen.suffix.is_none() => seen.suffix = Some(byte),
-            b'.' if !seen.decimal => seen.decimal = true,
-            b'e' | b'E' if at > start => seen.scientific = true,
-            b'+' | b'-' if matches!(line[at - 1], b'e' | b'E') => {}
+            b'i' | b'u' if position > start && syntax.suffix.is_none() => {
+                syntax.suffix = Some(byte)
+            }
+            b'.' if !syntax.has_decimal_point => syntax.has_decimal_point = true,
+            b'e' | b'E' if position > start => syntax.has_exponent = true,
+            b'+' | b'-' if matches!(line[position - 1], b'e' | b'E') => {}
             b'0'..=b'9' => {}
-            _ => return Err(Reason::InvalidNumber),
+            _ => return Err(LineErrorKind::InvalidNumber),
         }
-        at += 1;
+        position += 1;
     }
-    let value = typed(&line[start..at], negative, &seen, unsigned_allowed)?;
-    Ok((at, value))
+    let value = parse_typed_number(&line[start..position], negative, &syntax, unsigned_allowed)?;
+    Ok((position, value))
 }
 
-fn typed(
+fn parse_typed_number(
     number: &[u8],
     negative: bool,
-    seen: &Seen,
+    syntax: &NumberSyntax,
     unsigned_allowed: bool,
-) -> Result<Value<'static>, Reason> {
-    if seen.suffix.is_some() && (seen.decimal || seen.scientific) {
-        return Err(Reason::InvalidNumber);
+) -> Result<ParsedValue<'static>, LineErrorKind> {
+    if syntax.suffix.is_some() && (syntax.has_decimal_point || syntax.has_exponent) {
+        return Err(LineErrorKind::InvalidNumber);
     }
-    let marks = usize::from(negative) + usize::from(seen.decimal);
+    let non_digit_count = usize::from(negative) + usize::from(syntax.has_decimal_point);
     let magnitude = &number[usize::from(negative)..];
-    match (seen.suffix, magnitude) {
+    match (syntax.suffix, magnitude) {
         // A suffix in the middle (`9i10`) was counted but does not end the number.
-        (Some(b'i'), [digits @ .., b'i']) if !digits.is_empty() => integer(negative, digits)
-            .map(Value::Integer)
-            .ok_or_else(|| Reason::IntegerOutOfRange(text(&number[..number.len() - 1]))),
+        (Some(b'i'), [digits @ .., b'i']) if !digits.is_empty() => parse_integer(negative, digits)
+            .map(ParsedValue::Integer)
+            .ok_or_else(|| {
+                LineErrorKind::IntegerOutOfRange(lossy_string(&number[..number.len() - 1]))
+            }),
         (Some(b'u'), [digits @ .., b'u'])
             if !digits.is_empty() && !negative && unsigned_allowed =>
         {
-            unsigned(digits)
-                .map(Value::Unsigned)
-                .ok_or_else(|| Reason::UnsignedOutOfRange(text(digits)))
+            parse_unsigned(digits)
+                .map(ParsedValue::Unsigned)
+                .ok_or_else(|| LineErrorKind::UnsignedOutOfRange(lossy_string(digits)))
         }
-        (Some(_), _) => Err(Reason::InvalidNumber),
-        (None, _) if number.len() == marks => Err(Reason::InvalidNumber),
+        (Some(_), _) => Err(LineErrorKind::InvalidNumber),
+        (None, _) if number.len() == non_digit_count => Err(LineErrorKind::InvalidNumber),
         (None, _) => match fast_float2::parse::<f64, _>(number) {
-            Ok(value) if value.is_finite() => Ok(Value::Float(value)),
-            _ => Err(Reason::InvalidFloat),
+            Ok(value) if value.is_finite() => Ok(ParsedValue::Float(value)),
+            _ => Err(LineErrorKind::InvalidFloat),
         },
     }
 }
 
 /// Reads the boolean at `start`, which ends at a comma, a space or the end of the line. Also returns its end.
-pub(super) fn scan_boolean(line: &[u8], start: usize) -> Result<(usize, Value<'static>), Reason> {
+pub(super) fn scan_boolean(
+    line: &[u8],
+    start: usize,
+) -> Result<(usize, ParsedValue<'static>), LineErrorKind> {
     let rest = &line[start..];
     let length = rest
         .iter()
         .position(|byte| matches!(byte, b',' | b' '))
         .unwrap_or(rest.len());
-    boolean(&rest[..length])
-        .map(|value| (start + length, Value::Boolean(value)))
-        .ok_or(Reason::InvalidBoolean)
+    parse_boolean(&rest[..length])
+        .map(|value| (start + length, ParsedValue::Boolean(value)))
+        .ok_or(LineErrorKind::InvalidBoolean)
 }
 
-pub(super) fn boolean(text: &[u8]) -> Option<bool> {
+pub(super) fn parse_boolean(text: &[u8]) -> Option<bool> {
     match text {
         b"t" | b"T" | b"true" | b"True" | b"TRUE" => Some(true),
         b"f" | b"F" | b"false" | b"False" | b"FALSE" => Some(false),

@@ -19,7 +19,7 @@ pub enum FieldValue<'a> {
 
 impl<'a> FieldValue<'a> {
     /// The value in `row`. `None` for a string that is not UTF-8.
-    pub fn of(values: &'a Values, row: usize) -> Option<FieldValue<'a>> {
+    pub fn from_column(values: &'a Values, row: usize) -> Option<FieldValue<'a>> {
         Some(match values {
             Values::Float(values) => FieldValue::Float(values[row]),
             Values::Integer(values) => FieldValue::Integer(values[row]),
@@ -34,15 +34,15 @@ impl<'a> FieldValue<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum PrintError {
     #[error("the {role} {name:?} cannot be written as line protocol")]
-    Name { role: &'static str, name: String },
+    InvalidName { role: &'static str, name: String },
     #[error("the value of the field {0:?} is not a finite number")]
     NotFinite(String),
     #[error("a point without fields cannot be written as line protocol")]
     NoFields,
     #[error("the names of a point cannot be written on one line of line protocol")]
-    LineEnd,
+    AmbiguousLineEnd,
     #[error("a string that is not UTF-8 cannot be written as line protocol")]
-    NotText,
+    InvalidUtf8,
 }
 
 /// Appends a point as one line without a newline at its end. Names and tags are escaped like InfluxDB's clients do,
@@ -70,22 +70,23 @@ pub fn write_line<'a>(
 /// rest of the decoder.
 fn check_line_end(out: &mut Vec<u8>, start: usize) -> Result<(), PrintError> {
     out.push(b'\n');
-    let found = line_end(out, start) == out.len() - 1;
+    let ends_correctly = line_end(out, start) == out.len() - 1;
     out.pop();
-    if found {
+    if ends_correctly {
         Ok(())
     } else {
-        Err(PrintError::LineEnd)
+        Err(PrintError::AmbiguousLineEnd)
     }
 }
 
 impl Table {
     /// Appends `row` as one line, as [`write_line`] does.
     pub fn write_row(&self, row: usize, out: &mut Vec<u8>) -> Result<(), PrintError> {
-        let tags = &self.series[self.series_of_row[row] as usize];
+        let tags = &self.series[self.series_indexes[row] as usize];
         let mut fields = Vec::with_capacity(self.fields.len());
         for column in self.fields.iter().filter(|column| column.is_present(row)) {
-            let value = FieldValue::of(&column.values, row).ok_or(PrintError::NotText)?;
+            let value =
+                FieldValue::from_column(&column.values, row).ok_or(PrintError::InvalidUtf8)?;
             fields.push((column.name.as_str(), value));
         }
         write_line(out, &self.measurement, tags, fields, Some(self.times[row]))
@@ -105,7 +106,7 @@ fn push_line<'a>(
         check_name("tag value", value)?;
     }
     if measurement.starts_with(['#', '\t', '\0']) {
-        return Err(unwritable("measurement", measurement));
+        return Err(invalid_name_error("measurement", measurement));
     }
     push_series(out, measurement, &tags.0);
     let mut separator = b' ';
@@ -126,8 +127,8 @@ fn push_line<'a>(
     Ok(())
 }
 
-fn unwritable(role: &'static str, name: &str) -> PrintError {
-    PrintError::Name {
+fn invalid_name_error(role: &'static str, name: &str) -> PrintError {
+    PrintError::InvalidName {
         role,
         name: name.to_owned(),
     }
@@ -135,19 +136,19 @@ fn unwritable(role: &'static str, name: &str) -> PrintError {
 
 fn check_name(role: &'static str, name: &str) -> Result<(), PrintError> {
     if name.is_empty() || name.ends_with('\\') || name.contains('\n') {
-        return Err(unwritable(role, name));
+        return Err(invalid_name_error(role, name));
     }
     Ok(())
 }
 
 /// In a field key, InfluxDB first reads backslashes in pairs, so that a backslash before an escaped character cancels
 /// its escape.
-fn check_field_key(key: &str, first: bool) -> Result<(), PrintError> {
+fn check_field_key(key: &str, is_first: bool) -> Result<(), PrintError> {
     check_name("field key", key)?;
-    let blank = first && key.starts_with(['\t', '\0']);
-    let taken = ["\\,", "\\=", "\\ "].iter().any(|pair| key.contains(pair));
-    if blank || taken || key == "time" {
-        return Err(unwritable("field key", key));
+    let starts_with_blank = is_first && key.starts_with(['\t', '\0']);
+    let has_ambiguous_escape = ["\\,", "\\=", "\\ "].iter().any(|pair| key.contains(pair));
+    if starts_with_blank || has_ambiguous_escape || key == "time" {
+        return Err(invalid_name_error("field key", key));
     }
     Ok(())
 }

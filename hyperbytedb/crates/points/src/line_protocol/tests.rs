@@ -53,7 +53,7 @@ fn points(batch: &Batch) -> Vec<Point> {
             let present = table.fields.iter().filter(|column| column.is_present(row));
             points.push(Point {
                 measurement: table.measurement.clone(),
-                tags: table.series[table.series_of_row[row] as usize].0.clone(),
+                tags: table.series[table.series_indexes[row] as usize].0.clone(),
                 fields: present
                     .map(|column| (column.name.clone(), value(column, row)))
                     .collect(),
@@ -64,27 +64,27 @@ fn points(batch: &Batch) -> Vec<Point> {
     points
 }
 
-fn decode_text(body: &str) -> Decoded {
+fn decode_text(body: &str) -> DecodeResult {
     decode(body.as_bytes(), &DecodeOptions::default())
 }
 
 /// The points of a body without errors.
-fn accepted(body: &str) -> Vec<Point> {
+fn accepted_points(body: &str) -> Vec<Point> {
     let decoded = decode_text(body);
     assert_eq!(decoded.error_text(), None, "{body}");
-    assert_eq!(decoded.dropped, Dropped::default(), "{body}");
+    assert_eq!(decoded.dropped, DroppedPoints::default(), "{body}");
     points(&decoded.batch)
 }
 
 /// The one point of a body without errors.
 fn point(body: &str) -> Point {
-    let mut points = accepted(body);
+    let mut points = accepted_points(body);
     assert_eq!(points.len(), 1, "{body}");
     points.remove(0)
 }
 
 /// The reason for rejecting a body of one line.
-fn refusal(line: &str) -> String {
+fn rejection_reason(line: &str) -> String {
     let decoded = decode_text(line);
     assert_eq!(decoded.failed_lines, 1, "{line}");
     assert_eq!(decoded.batch, Batch::default(), "{line}");

@@ -1,15 +1,15 @@
 //! Reads the timestamp at the end of a line.
 
 use super::line::skip_blanks;
-use super::{MAX_TIME, MIN_TIME, Precision, Reason};
+use super::{LineErrorKind, MAX_TIME, MIN_TIME, Precision};
 
 /// Reads the text after the fields: the time in nanoseconds, or `None` if the line has no timestamp.
 pub(super) fn scan_time(
     line: &[u8],
-    at: usize,
+    position: usize,
     precision: Precision,
-) -> Result<Option<i64>, Reason> {
-    let start = skip_blanks(line, at);
+) -> Result<Option<i64>, LineErrorKind> {
+    let start = skip_blanks(line, position);
     let mut end = start;
     if line.get(end) == Some(&b'-') {
         end += 1;
@@ -18,30 +18,30 @@ pub(super) fn scan_time(
         match byte {
             b'0'..=b'9' => end += 1,
             b' ' | b'\n' => break,
-            _ => return Err(Reason::BadTimestamp),
+            _ => return Err(LineErrorKind::BadTimestamp),
         }
     }
     if start == end {
         return Ok(None);
     }
     let count = parse_count(&line[start..end])?;
-    let time = to_nanoseconds(count, precision).ok_or(Reason::TimeOutsideRange)?;
+    let time = to_nanoseconds(count, precision).ok_or(LineErrorKind::TimeOutsideRange)?;
     if line[end..].iter().any(|&byte| byte != b' ') {
-        return Err(Reason::InvalidPoint);
+        return Err(LineErrorKind::InvalidPoint);
     }
     Ok(Some(time))
 }
 
-fn parse_count(text: &[u8]) -> Result<i64, Reason> {
+fn parse_count(text: &[u8]) -> Result<i64, LineErrorKind> {
     let (negative, digits) = match text {
         [b'-', digits @ ..] => (true, digits),
         digits => (false, digits),
     };
     if digits.is_empty() {
-        return Err(Reason::TimestampWithoutDigits);
+        return Err(LineErrorKind::TimestampWithoutDigits);
     }
-    super::number::integer(negative, digits)
-        .ok_or_else(|| Reason::TimestampTooLarge(String::from_utf8_lossy(text).into_owned()))
+    super::number::parse_integer(negative, digits)
+        .ok_or_else(|| LineErrorKind::TimestampTooLarge(String::from_utf8_lossy(text).into_owned()))
 }
 
 fn to_nanoseconds(count: i64, precision: Precision) -> Option<i64> {

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use super::element::Element;
-use super::{Reducer, Rows, SeriesBuilder, aux_values};
-use crate::budget::Budget;
+use super::{Reducer, ReducerInput, SeriesBuilder, aux_values};
 use crate::error::QueryError;
 use crate::expression::value::Value;
+use crate::memory_budget::MemoryBudget;
 use crate::scan::Percent;
 
 /// The statistic to compute from the collected values.
@@ -22,43 +22,43 @@ pub(super) enum Statistic {
 }
 
 /// One collected row.
-struct Entry<I> {
+struct CollectedRow<I> {
     time: i64,
     item: I,
     aux: Vec<Value>,
 }
 
 /// Collects the values of a bucket.
-pub(super) struct Collect<E: Element> {
+pub(super) struct CollectReducer<E: Element> {
     statistic: Statistic,
-    entries: Vec<Entry<E::Item>>,
-    held: usize,
-    budget: Budget,
+    entries: Vec<CollectedRow<E::Item>>,
+    reserved_bytes: usize,
+    budget: MemoryBudget,
 }
 
-impl<E: Element> Collect<E> {
-    pub(super) fn new(statistic: Statistic, budget: &Budget) -> Collect<E> {
-        Collect {
+impl<E: Element> CollectReducer<E> {
+    pub(super) fn new(statistic: Statistic, budget: &MemoryBudget) -> CollectReducer<E> {
+        CollectReducer {
             statistic,
             entries: Vec::new(),
-            held: 0,
+            reserved_bytes: 0,
             budget: budget.clone(),
         }
     }
 }
 
-impl<E: Element> Reducer for Collect<E> {
-    fn push(&mut self, rows: &Rows<'_>, range: Range<usize>) -> Result<(), QueryError> {
+impl<E: Element> Reducer for CollectReducer<E> {
+    fn push(&mut self, rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
         let Some(array) = E::array(rows.values) else {
             return Ok(());
         };
         self.budget.check()?;
-        let text = rows.values.slice(range.start, range.len()).bytes();
-        let bytes = range.len() * size_of::<Entry<E::Item>>() + text;
-        self.budget.hold(bytes)?;
-        self.held += bytes;
+        let value_bytes = rows.values.slice(range.start, range.len()).bytes();
+        let bytes = range.len() * size_of::<CollectedRow<E::Item>>() + value_bytes;
+        self.budget.reserve(bytes)?;
+        self.reserved_bytes += bytes;
         let keeps_aux = matches!(self.statistic, Statistic::Percentile(_) | Statistic::All);
-        self.entries.extend(range.map(|row| Entry {
+        self.entries.extend(range.map(|row| CollectedRow {
             time: rows.times[row],
             item: E::item(array, row),
             aux: if keeps_aux {
@@ -72,7 +72,8 @@ impl<E: Element> Reducer for Collect<E> {
 
     fn finish(&mut self, start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
         let mut entries = std::mem::take(&mut self.entries);
-        self.budget.release(std::mem::take(&mut self.held));
+        self.budget
+            .release(std::mem::take(&mut self.reserved_bytes));
         if entries.is_empty() {
             return Ok(());
         }
@@ -92,9 +93,9 @@ impl<E: Element> Reducer for Collect<E> {
                 out.push(start, &mode::<E>(&entries), &[]);
             }
             Statistic::Percentile(percent) => {
-                if let Some(place) = percent.place(entries.len()) {
+                if let Some(rank) = percent.rank(entries.len()) {
                     entries.sort_by(|a, b| E::compare_items(&a.item, &b.item));
-                    let entry = &entries[place];
+                    let entry = &entries[rank];
                     out.push(entry.time, &E::value(&entry.item), &entry.aux);
                 }
             }
@@ -103,7 +104,7 @@ impl<E: Element> Reducer for Collect<E> {
     }
 }
 
-fn median<E: Element>(sorted: &[Entry<E::Item>]) -> f64 {
+fn median<E: Element>(sorted: &[CollectedRow<E::Item>]) -> f64 {
     let middle = sorted.len() / 2;
     let upper = &sorted[middle].item;
     if sorted.len() % 2 == 1 {
@@ -121,13 +122,13 @@ fn median<E: Element>(sorted: &[Entry<E::Item>]) -> f64 {
 }
 
 /// The sample standard deviation; NaN for fewer than two values.
-fn stddev<E: Element>(entries: &[Entry<E::Item>]) -> f64 {
+fn stddev<E: Element>(entries: &[CollectedRow<E::Item>]) -> f64 {
     if entries.len() < 2 {
         return f64::NAN;
     }
     let mut mean = 0.0;
-    for (place, entry) in entries.iter().enumerate() {
-        mean += (E::float(&entry.item) - mean) / (place + 1) as f64;
+    for (index, entry) in entries.iter().enumerate() {
+        mean += (E::float(&entry.item) - mean) / (index + 1) as f64;
     }
     let squares: f64 = entries
         .iter()
@@ -137,7 +138,7 @@ fn stddev<E: Element>(entries: &[Entry<E::Item>]) -> f64 {
 }
 
 /// The most frequent value. Ties go to the value seen first, for booleans to true.
-fn mode<E: Element>(sorted: &[Entry<E::Item>]) -> Value {
+fn mode<E: Element>(sorted: &[CollectedRow<E::Item>]) -> Value {
     if let Value::Boolean(_) = E::value(&sorted[0].item) {
         let trues = sorted
             .iter()
@@ -164,33 +165,33 @@ fn mode<E: Element>(sorted: &[Entry<E::Item>]) -> Value {
 
 /// The order of rows by time.
 #[derive(Clone, Copy)]
-pub(super) enum Order {
+pub(super) enum TimeOrder {
     Ascending,
     Descending,
 }
 
 /// The distinct values, ordered by the time of the row in which each was seen first, or their number.
-pub(super) struct Distinct<E: Element> {
+pub(super) struct DistinctReducer<E: Element> {
     /// `None` if only the number is wanted.
-    order: Option<Order>,
+    order: Option<TimeOrder>,
     seen: HashMap<E::Key, (i64, E::Item)>,
-    held: usize,
-    budget: Budget,
+    reserved_bytes: usize,
+    budget: MemoryBudget,
 }
 
-impl<E: Element> Distinct<E> {
-    pub(super) fn new(order: Option<Order>, budget: &Budget) -> Distinct<E> {
-        Distinct {
+impl<E: Element> DistinctReducer<E> {
+    pub(super) fn new(order: Option<TimeOrder>, budget: &MemoryBudget) -> DistinctReducer<E> {
+        DistinctReducer {
             order,
             seen: HashMap::new(),
-            held: 0,
+            reserved_bytes: 0,
             budget: budget.clone(),
         }
     }
 }
 
-impl<E: Element> Reducer for Distinct<E> {
-    fn push(&mut self, rows: &Rows<'_>, range: Range<usize>) -> Result<(), QueryError> {
+impl<E: Element> Reducer for DistinctReducer<E> {
+    fn push(&mut self, rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
         let Some(array) = E::array(rows.values) else {
             return Ok(());
         };
@@ -201,8 +202,8 @@ impl<E: Element> Reducer for Distinct<E> {
             {
                 let item = E::item(array, row);
                 let bytes = 2 * (E::value(&item).bytes() + 16);
-                self.budget.hold(bytes)?;
-                self.held += bytes;
+                self.budget.reserve(bytes)?;
+                self.reserved_bytes += bytes;
                 entry.insert((rows.times[row], item));
             }
         }
@@ -212,7 +213,8 @@ impl<E: Element> Reducer for Distinct<E> {
     fn finish(&mut self, start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
         let mut values: Vec<(i64, E::Item)> =
             std::mem::take(&mut self.seen).into_values().collect();
-        self.budget.release(std::mem::take(&mut self.held));
+        self.budget
+            .release(std::mem::take(&mut self.reserved_bytes));
         let Some(order) = self.order else {
             let count = i64::try_from(values.len()).unwrap_or(i64::MAX);
             out.push(start, &Value::Integer(count), &[]);
@@ -220,8 +222,8 @@ impl<E: Element> Reducer for Distinct<E> {
         };
         values.sort_by(|a, b| {
             let by_time = match order {
-                Order::Ascending => a.0.cmp(&b.0),
-                Order::Descending => b.0.cmp(&a.0),
+                TimeOrder::Ascending => a.0.cmp(&b.0),
+                TimeOrder::Descending => b.0.cmp(&a.0),
             };
             by_time.then_with(|| E::compare_items(&a.1, &b.1))
         });

@@ -6,14 +6,14 @@ use std::hash::Hash;
 use arrow_array::{BooleanArray, Float64Array, Int64Array, StringArray, UInt64Array};
 use influxql::ast::DataType;
 
-use super::collect::{Collect, Distinct, Order, Statistic};
-use super::pick::{Pick, Rule};
-use super::reduce::{Count, Mean, Spread, Sum};
-use super::top::{Sample, Top};
-use super::{Function, Reducer};
-use crate::budget::Budget;
+use super::collect::{CollectReducer, DistinctReducer, Statistic, TimeOrder};
+use super::reduce::{CountReducer, MeanReducer, SpreadReducer, SumReducer};
+use super::selector::{SelectorReducer, SelectorRule};
+use super::top::{SampleReducer, TopReducer};
+use super::{ReduceFunction, Reducer};
 use crate::expression::column::Column;
 use crate::expression::value::Value;
+use crate::memory_budget::MemoryBudget;
 
 /// A value type of columns.
 pub(super) trait Element: Send + 'static {
@@ -100,47 +100,57 @@ element!(Strings, StringArray, String, String, String,
 
 /// The reducer of a function for values of a type.
 pub(super) fn reducer(
-    function: &Function,
+    function: &ReduceFunction,
     data_type: Option<DataType>,
     ascending: bool,
-    budget: &Budget,
+    budget: &MemoryBudget,
 ) -> Box<dyn Reducer> {
     match data_type {
-        Some(DataType::Integer) => typed::<Integers>(function, ascending, budget),
-        Some(DataType::Unsigned) => typed::<Unsigneds>(function, ascending, budget),
-        Some(DataType::String | DataType::Tag) => typed::<Strings>(function, ascending, budget),
-        Some(DataType::Boolean) => typed::<Booleans>(function, ascending, budget),
+        Some(DataType::Integer) => typed_reducer::<Integers>(function, ascending, budget),
+        Some(DataType::Unsigned) => typed_reducer::<Unsigneds>(function, ascending, budget),
+        Some(DataType::String | DataType::Tag) => {
+            typed_reducer::<Strings>(function, ascending, budget)
+        }
+        Some(DataType::Boolean) => typed_reducer::<Booleans>(function, ascending, budget),
         Some(DataType::Float | DataType::AnyField) | None => {
-            typed::<Floats>(function, ascending, budget)
+            typed_reducer::<Floats>(function, ascending, budget)
         }
     }
 }
 
-fn typed<E: Element>(function: &Function, ascending: bool, budget: &Budget) -> Box<dyn Reducer> {
+fn typed_reducer<E: Element>(
+    function: &ReduceFunction,
+    ascending: bool,
+    budget: &MemoryBudget,
+) -> Box<dyn Reducer> {
     let collect =
-        |statistic| -> Box<dyn Reducer> { Box::new(Collect::<E>::new(statistic, budget)) };
+        |statistic| -> Box<dyn Reducer> { Box::new(CollectReducer::<E>::new(statistic, budget)) };
     let order = if ascending {
-        Order::Ascending
+        TimeOrder::Ascending
     } else {
-        Order::Descending
+        TimeOrder::Descending
     };
     match function {
-        Function::Count => Box::new(Count::default()),
-        Function::Sum => Box::new(Sum::default()),
-        Function::Mean => Box::new(Mean::default()),
-        Function::Spread => Box::new(Spread::<E>::default()),
-        Function::Min => Box::new(Pick::<E>::new(Rule::Min)),
-        Function::Max => Box::new(Pick::<E>::new(Rule::Max)),
-        Function::First => Box::new(Pick::<E>::new(Rule::First)),
-        Function::Last => Box::new(Pick::<E>::new(Rule::Last)),
-        Function::Median => collect(Statistic::Median),
-        Function::Mode => collect(Statistic::Mode),
-        Function::Stddev => collect(Statistic::Stddev),
-        Function::Percentile(p) => collect(Statistic::Percentile(*p)),
-        Function::Rows => collect(Statistic::All),
-        Function::Distinct => Box::new(Distinct::<E>::new(Some(order), budget)),
-        Function::CountDistinct => Box::new(Distinct::<E>::new(None, budget)),
-        Function::Top { n, bottom, by } => Box::new(Top::<E>::new(*n, *bottom, by.clone())),
-        Function::Sample(n) => Box::new(Sample::new(*n)),
+        ReduceFunction::Count => Box::new(CountReducer::default()),
+        ReduceFunction::Sum => Box::new(SumReducer::default()),
+        ReduceFunction::Mean => Box::new(MeanReducer::default()),
+        ReduceFunction::Spread => Box::new(SpreadReducer::<E>::default()),
+        ReduceFunction::Min => Box::new(SelectorReducer::<E>::new(SelectorRule::Min)),
+        ReduceFunction::Max => Box::new(SelectorReducer::<E>::new(SelectorRule::Max)),
+        ReduceFunction::First => Box::new(SelectorReducer::<E>::new(SelectorRule::First)),
+        ReduceFunction::Last => Box::new(SelectorReducer::<E>::new(SelectorRule::Last)),
+        ReduceFunction::Median => collect(Statistic::Median),
+        ReduceFunction::Mode => collect(Statistic::Mode),
+        ReduceFunction::Stddev => collect(Statistic::Stddev),
+        ReduceFunction::Percentile(p) => collect(Statistic::Percentile(*p)),
+        ReduceFunction::Rows => collect(Statistic::All),
+        ReduceFunction::Distinct => Box::new(DistinctReducer::<E>::new(Some(order), budget)),
+        ReduceFunction::CountDistinct => Box::new(DistinctReducer::<E>::new(None, budget)),
+        ReduceFunction::Top {
+            n,
+            bottom,
+            by_columns,
+        } => Box::new(TopReducer::<E>::new(*n, *bottom, by_columns.clone())),
+        ReduceFunction::Sample(n) => Box::new(SampleReducer::new(*n)),
     }
 }

@@ -5,18 +5,18 @@ use std::marker::PhantomData;
 use std::ops::Range;
 
 use super::element::Element;
-use super::{Reducer, Rows, SeriesBuilder};
+use super::{Reducer, ReducerInput, SeriesBuilder};
 use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::expression::value::Value;
 
 #[derive(Default)]
-pub(super) struct Count {
+pub(super) struct CountReducer {
     rows: usize,
 }
 
-impl Reducer for Count {
-    fn push(&mut self, _rows: &Rows<'_>, range: Range<usize>) -> Result<(), QueryError> {
+impl Reducer for CountReducer {
+    fn push(&mut self, _rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
         self.rows += range.len();
         Ok(())
     }
@@ -29,43 +29,43 @@ impl Reducer for Count {
 }
 
 /// Sums values in their own type. Integers wrap.
-fn add_up(rows: &Rows<'_>, range: Range<usize>, sum: Option<Value>) -> Option<Value> {
+fn sum_range(rows: &ReducerInput<'_>, range: Range<usize>, sum: Option<Value>) -> Option<Value> {
     Some(match rows.values {
         Column::Float(array) => {
-            let before = match sum {
+            let initial = match sum {
                 Some(Value::Float(v)) => v,
                 _ => 0.0,
             };
-            Value::Float(array.values()[range].iter().fold(before, |a, b| a + b))
+            Value::Float(array.values()[range].iter().fold(initial, |a, b| a + b))
         }
         Column::Integer(array) => {
-            let before = match sum {
+            let initial = match sum {
                 Some(Value::Integer(v)) => v,
                 _ => 0,
             };
             let values = &array.values()[range];
-            Value::Integer(values.iter().fold(before, |a, b| a.wrapping_add(*b)))
+            Value::Integer(values.iter().fold(initial, |a, b| a.wrapping_add(*b)))
         }
         Column::Unsigned(array) => {
-            let before = match sum {
+            let initial = match sum {
                 Some(Value::Unsigned(v)) => v,
                 _ => 0,
             };
             let values = &array.values()[range];
-            Value::Unsigned(values.iter().fold(before, |a, b| a.wrapping_add(*b)))
+            Value::Unsigned(values.iter().fold(initial, |a, b| a.wrapping_add(*b)))
         }
         _ => return None,
     })
 }
 
 #[derive(Default)]
-pub(super) struct Sum {
+pub(super) struct SumReducer {
     sum: Option<Value>,
 }
 
-impl Reducer for Sum {
-    fn push(&mut self, rows: &Rows<'_>, range: Range<usize>) -> Result<(), QueryError> {
-        self.sum = add_up(rows, range, self.sum.take());
+impl Reducer for SumReducer {
+    fn push(&mut self, rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
+        self.sum = sum_range(rows, range, self.sum.take());
         Ok(())
     }
 
@@ -78,15 +78,15 @@ impl Reducer for Sum {
 }
 
 #[derive(Default)]
-pub(super) struct Mean {
+pub(super) struct MeanReducer {
     sum: Option<Value>,
     rows: usize,
 }
 
-impl Reducer for Mean {
-    fn push(&mut self, rows: &Rows<'_>, range: Range<usize>) -> Result<(), QueryError> {
+impl Reducer for MeanReducer {
+    fn push(&mut self, rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
         self.rows += range.len();
-        self.sum = add_up(rows, range, self.sum.take());
+        self.sum = sum_range(rows, range, self.sum.take());
         Ok(())
     }
 
@@ -104,28 +104,28 @@ impl Reducer for Mean {
 }
 
 /// The difference between the largest and the smallest value.
-pub(super) struct Spread<E: Element> {
-    ends: Option<(E::Item, E::Item)>,
+pub(super) struct SpreadReducer<E: Element> {
+    min_max: Option<(E::Item, E::Item)>,
     element: PhantomData<E>,
 }
 
-impl<E: Element> Default for Spread<E> {
-    fn default() -> Spread<E> {
-        Spread {
-            ends: None,
+impl<E: Element> Default for SpreadReducer<E> {
+    fn default() -> SpreadReducer<E> {
+        SpreadReducer {
+            min_max: None,
             element: PhantomData,
         }
     }
 }
 
-impl<E: Element> Reducer for Spread<E> {
-    fn push(&mut self, rows: &Rows<'_>, range: Range<usize>) -> Result<(), QueryError> {
+impl<E: Element> Reducer for SpreadReducer<E> {
+    fn push(&mut self, rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
         let Some(array) = E::array(rows.values) else {
             return Ok(());
         };
         for row in range {
-            match &mut self.ends {
-                None => self.ends = Some((E::item(array, row), E::item(array, row))),
+            match &mut self.min_max {
+                None => self.min_max = Some((E::item(array, row), E::item(array, row))),
                 Some((min, max)) => {
                     if E::compare(array, row, min) == Ordering::Less {
                         *min = E::item(array, row);
@@ -139,7 +139,7 @@ impl<E: Element> Reducer for Spread<E> {
     }
 
     fn finish(&mut self, start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
-        if let Some((min, max)) = self.ends.take() {
+        if let Some((min, max)) = self.min_max.take() {
             let spread = difference(&E::value(&max), &E::value(&min));
             out.push(start, &spread, &[]);
         }

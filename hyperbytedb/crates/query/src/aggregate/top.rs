@@ -6,34 +6,34 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 
 use super::element::Element;
-use super::{Reducer, Rows, SeriesBuilder, aux_values};
+use super::{Reducer, ReducerInput, SeriesBuilder, aux_values};
 use crate::error::QueryError;
 use crate::expression::value::Value;
 
 /// A selected row.
-struct Kept<I> {
+struct SelectedRow<I> {
     time: i64,
     item: I,
     aux: Vec<Value>,
 }
 
 /// Keeps the `n` best rows in descending order of rank.
-pub(super) struct Top<E: Element> {
+pub(super) struct TopReducer<E: Element> {
     n: usize,
     bottom: bool,
-    by: Option<Vec<usize>>,
-    kept: Vec<Kept<E::Item>>,
+    by_columns: Option<Vec<usize>>,
+    selected: Vec<SelectedRow<E::Item>>,
     /// With `by`: the best row of each combination.
-    groups: HashMap<Vec<String>, Kept<E::Item>>,
+    groups: HashMap<Vec<String>, SelectedRow<E::Item>>,
 }
 
-impl<E: Element> Top<E> {
-    pub(super) fn new(n: usize, bottom: bool, by: Option<Vec<usize>>) -> Top<E> {
-        Top {
+impl<E: Element> TopReducer<E> {
+    pub(super) fn new(n: usize, bottom: bool, by_columns: Option<Vec<usize>>) -> TopReducer<E> {
+        TopReducer {
             n,
             bottom,
-            by,
-            kept: Vec::new(),
+            by_columns,
+            selected: Vec::new(),
             groups: HashMap::new(),
         }
     }
@@ -44,22 +44,22 @@ impl<E: Element> Top<E> {
         value.then(time)
     }
 
-    fn insert(&mut self, row: Kept<E::Item>) {
-        let place = self.kept.partition_point(|other| {
+    fn insert(&mut self, row: SelectedRow<E::Item>) {
+        let index = self.selected.partition_point(|other| {
             self.rank(
                 E::compare_items(&other.item, &row.item),
                 other.time.cmp(&row.time),
             ) != Ordering::Greater
         });
-        if place < self.n {
-            self.kept.insert(place, row);
-            self.kept.truncate(self.n);
+        if index < self.n {
+            self.selected.insert(index, row);
+            self.selected.truncate(self.n);
         }
     }
 
     fn worse_than_all(&self, array: &E::Array, row: usize, time: i64) -> bool {
-        match self.kept.last() {
-            Some(worst) if self.kept.len() >= self.n => {
+        match self.selected.last() {
+            Some(worst) if self.selected.len() >= self.n => {
                 self.rank(E::compare(array, row, &worst.item), time.cmp(&worst.time))
                     != Ordering::Less
             }
@@ -68,40 +68,40 @@ impl<E: Element> Top<E> {
     }
 }
 
-impl<E: Element> Reducer for Top<E> {
-    fn push(&mut self, rows: &Rows<'_>, range: Range<usize>) -> Result<(), QueryError> {
+impl<E: Element> Reducer for TopReducer<E> {
+    fn push(&mut self, rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
         let Some(array) = E::array(rows.values) else {
             return Ok(());
         };
         for row in range {
             let time = rows.times[row];
-            let kept = |row: usize| Kept {
+            let select_row = |row: usize| SelectedRow {
                 time,
                 item: E::item(array, row),
                 aux: aux_values(rows, row),
             };
-            let Some(by) = &self.by else {
+            let Some(by_columns) = &self.by_columns else {
                 if !self.worse_than_all(array, row, time) {
-                    self.insert(kept(row));
+                    self.insert(select_row(row));
                 }
                 continue;
             };
-            let key: Vec<String> = by
+            let key: Vec<String> = by_columns
                 .iter()
-                .map(|place| {
-                    let text = rows.aux.get(*place).and_then(|column| column.text(row));
+                .map(|index| {
+                    let text = rows.aux.get(*index).and_then(|column| column.text(row));
                     text.unwrap_or_default().to_owned()
                 })
                 .collect();
-            let better = match self.groups.get(&key) {
+            let is_better = match self.groups.get(&key) {
                 None => true,
                 Some(best) => {
                     self.rank(E::compare(array, row, &best.item), time.cmp(&best.time))
                         == Ordering::Less
                 }
             };
-            if better {
-                self.groups.insert(key, kept(row));
+            if is_better {
+                self.groups.insert(key, select_row(row));
             }
         }
         Ok(())
@@ -113,7 +113,7 @@ impl<E: Element> Reducer for Top<E> {
         for (_, row) in groups {
             self.insert(row);
         }
-        for row in std::mem::take(&mut self.kept) {
+        for row in std::mem::take(&mut self.selected) {
             out.push(row.time, &E::value(&row.item), &row.aux);
         }
         Ok(())
@@ -121,35 +121,36 @@ impl<E: Element> Reducer for Top<E> {
 }
 
 /// Selects `n` rows uniformly at random.
-pub(super) struct Sample {
+pub(super) struct SampleReducer {
     n: usize,
-    seen: u64,
-    kept: Vec<(i64, Value, Vec<Value>)>,
+    rows_seen: u64,
+    reservoir: Vec<(i64, Value, Vec<Value>)>,
     seed: RandomState,
 }
 
-impl Sample {
-    pub(super) fn new(n: usize) -> Sample {
-        Sample {
+impl SampleReducer {
+    pub(super) fn new(n: usize) -> SampleReducer {
+        SampleReducer {
             n,
-            seen: 0,
-            kept: Vec::new(),
+            rows_seen: 0,
+            reservoir: Vec::new(),
             seed: RandomState::new(),
         }
     }
 }
 
-impl Reducer for Sample {
-    fn push(&mut self, rows: &Rows<'_>, range: Range<usize>) -> Result<(), QueryError> {
+impl Reducer for SampleReducer {
+    fn push(&mut self, rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
         for row in range {
-            self.seen += 1;
-            let place = if self.kept.len() < self.n {
-                self.kept.push((0, Value::Null, Vec::new()));
-                self.kept.len() - 1
+            self.rows_seen += 1;
+            let index = if self.reservoir.len() < self.n {
+                self.reservoir.push((0, Value::Null, Vec::new()));
+                self.reservoir.len() - 1
             } else {
-                usize::try_from(self.seed.hash_one(self.seen) % self.seen).unwrap_or(usize::MAX)
+                usize::try_from(self.seed.hash_one(self.rows_seen) % self.rows_seen)
+                    .unwrap_or(usize::MAX)
             };
-            if let Some(slot) = self.kept.get_mut(place) {
+            if let Some(slot) = self.reservoir.get_mut(index) {
                 *slot = (
                     rows.times[row],
                     rows.values.value(row),
@@ -161,10 +162,10 @@ impl Reducer for Sample {
     }
 
     fn finish(&mut self, _start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
-        self.seen = 0;
-        let mut kept = std::mem::take(&mut self.kept);
-        kept.sort_by_key(|(time, _, _)| *time);
-        for (time, value, aux) in &kept {
+        self.rows_seen = 0;
+        let mut reservoir = std::mem::take(&mut self.reservoir);
+        reservoir.sort_by_key(|(time, _, _)| *time);
+        for (time, value, aux) in &reservoir {
             out.push(*time, value, aux);
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow_array::Array;
 use chrono_tz::Tz;
 
-use super::{Encode, Epoch, Message, Options, number, time};
+use super::{Encode, EncodeOptions, Epoch, ResultMessage, number, time};
 use crate::expression::column::Column;
 use crate::expression::value::Value;
 use crate::output::SeriesChunk;
@@ -13,20 +13,20 @@ use crate::output::SeriesChunk;
 /// Writes results as CSV. Statements without rows and errors of single statements produce no output, as in InfluxDB.
 #[derive(Debug)]
 pub struct CsvEncoder {
-    options: Options,
+    options: EncodeOptions,
     timezone: Option<Tz>,
-    any: bool,
+    has_output: bool,
     /// The columns of the current header.
     header: Option<Arc<Vec<String>>>,
 }
 
 impl CsvEncoder {
     #[must_use]
-    pub fn new(options: Options) -> CsvEncoder {
+    pub fn new(options: EncodeOptions) -> CsvEncoder {
         CsvEncoder {
             options,
             timezone: None,
-            any: false,
+            has_output: false,
             header: None,
         }
     }
@@ -41,44 +41,44 @@ impl Encode for CsvEncoder {
         &mut self,
         _id: usize,
         timezone: Option<Tz>,
-        _messages: &[Message],
+        _messages: &[ResultMessage],
         _out: &mut Vec<u8>,
     ) {
         (self.header, self.timezone) = (None, timezone);
     }
 
-    fn chunk(&mut self, chunk: &SeriesChunk, out: &mut Vec<u8>) {
+    fn write_chunk(&mut self, chunk: &SeriesChunk, out: &mut Vec<u8>) {
         if chunk.rows() == 0 {
             return;
         }
         if self.header.as_ref() != Some(&chunk.columns) {
-            if self.any {
+            if self.has_output {
                 out.push(b'\n');
             }
-            (self.any, self.header) = (true, Some(Arc::clone(&chunk.columns)));
+            (self.has_output, self.header) = (true, Some(Arc::clone(&chunk.columns)));
             out.extend_from_slice(b"name,tags");
             for column in chunk.columns.iter() {
                 out.push(b',');
-                field(column, out);
+                write_field(column, out);
             }
             out.push(b'\n');
         }
         let mut prefix = Vec::new();
-        field(&chunk.key.name, &mut prefix);
+        write_field(&chunk.key.name, &mut prefix);
         prefix.push(b',');
-        field(&tags(&chunk.key.tags), &mut prefix);
+        write_field(&format_tags(&chunk.key.tags), &mut prefix);
         for row in 0..chunk.rows() {
             out.extend_from_slice(&prefix);
             if let Some(times) = &chunk.times {
                 out.push(b',');
                 match self.options.epoch {
-                    Epoch::Text => time::rfc3339(times[row], self.timezone, out),
-                    unit => time::epoch(times[row], unit.divisor(), out),
+                    Epoch::Text => time::write_rfc3339(times[row], self.timezone, out),
+                    unit => time::write_epoch(times[row], unit.divisor(), out),
                 }
             }
             for column in &chunk.values {
                 out.push(b',');
-                value(column, row, out);
+                write_value(column, row, out);
             }
             out.push(b'\n');
         }
@@ -90,9 +90,9 @@ impl Encode for CsvEncoder {
 }
 
 /// Formats tags as `key=value,…` with the escapes of line protocol. Empty tags are left out.
-fn tags(tags: &[(String, String)]) -> String {
+fn format_tags(format_tags: &[(String, String)]) -> String {
     let mut text = String::new();
-    for (key, value) in tags.iter().filter(|(_, value)| !value.is_empty()) {
+    for (key, value) in format_tags.iter().filter(|(_, value)| !value.is_empty()) {
         if !text.is_empty() {
             text.push(',');
         }
@@ -112,34 +112,34 @@ fn escape(part: &str, text: &mut String) {
     }
 }
 
-fn value(column: &Column, row: usize, out: &mut Vec<u8>) {
+fn write_value(column: &Column, row: usize, out: &mut Vec<u8>) {
     match column {
         Column::Float(a) if a.is_valid(row) && a.value(row).is_finite() => {
-            number::float(a.value(row), false, out);
+            number::write_float(a.value(row), false, out);
         }
-        Column::Integer(a) if a.is_valid(row) => number::integer(a.value(row), out),
-        Column::Unsigned(a) if a.is_valid(row) => number::unsigned(a.value(row), out),
-        Column::String(a) if a.is_valid(row) => field(a.value(row), out),
+        Column::Integer(a) if a.is_valid(row) => number::write_integer(a.value(row), out),
+        Column::Unsigned(a) if a.is_valid(row) => number::write_unsigned(a.value(row), out),
+        Column::String(a) if a.is_valid(row) => write_field(a.value(row), out),
         Column::Boolean(a) if a.is_valid(row) => {
             out.extend_from_slice(if a.value(row) { b"true" } else { b"false" });
         }
         Column::Mixed(values) => match &values[row] {
             // InfluxDB does not write this kind of cell and repeats the previous value instead.
-            Value::Texts(texts) => field(&texts.join(","), out),
-            other => value(&Column::repeated(other, 1), 0, out),
+            Value::StringList(texts) => write_field(&texts.join(","), out),
+            other => write_value(&Column::repeated(other, 1), 0, out),
         },
         _ => {}
     }
 }
 
 /// Appends a field, quoted if necessary.
-pub fn field(text: &str, out: &mut Vec<u8>) {
-    let quoted = text == "\\."
+pub fn write_field(text: &str, out: &mut Vec<u8>) {
+    let needs_quotes = text == "\\."
         || text.starts_with(char::is_whitespace)
         || text
             .bytes()
             .any(|b| matches!(b, b',' | b'"' | b'\r' | b'\n'));
-    if !quoted {
+    if !needs_quotes {
         out.extend_from_slice(text.as_bytes());
         return;
     }

@@ -4,7 +4,7 @@
 use arrow_array::Array;
 use chrono_tz::Tz;
 
-use super::{Encode, Epoch, Message, Options, time};
+use super::{Encode, EncodeOptions, Epoch, ResultMessage, time};
 use crate::expression::column::Column;
 use crate::expression::value::Value;
 use crate::output::SeriesChunk;
@@ -13,97 +13,97 @@ use crate::output::SeriesChunk;
 /// request sets an epoch.
 #[derive(Debug)]
 pub struct MsgpackEncoder {
-    options: Options,
+    options: EncodeOptions,
     document: Vec<u8>,
     /// The position and the number of the document's results.
     results: Option<(usize, u32)>,
-    statement: Statement,
+    statement: StatementState,
 }
 
 #[derive(Debug, Default)]
-struct Statement {
+struct StatementState {
     id: usize,
     timezone: Option<Tz>,
-    messages: Vec<Message>,
+    messages: Vec<ResultMessage>,
     series: Vec<u8>,
-    count: u32,
+    series_count: u32,
     /// The position of the open series' map.
-    head: usize,
+    map_offset: usize,
     /// True if all series of the statement are written to one document.
-    whole: bool,
+    single_document: bool,
     /// The position of the open series' row count, and the count.
     rows: Option<(usize, u32)>,
-    open: Option<SeriesChunk>,
+    open_series: Option<SeriesChunk>,
 }
 
 impl MsgpackEncoder {
     #[must_use]
-    pub fn new(options: Options) -> MsgpackEncoder {
+    pub fn new(options: EncodeOptions) -> MsgpackEncoder {
         MsgpackEncoder {
             options,
             document: Vec::new(),
             results: None,
-            statement: Statement::default(),
+            statement: StatementState::default(),
         }
     }
 
     fn close_series(&mut self, partial: bool) {
         let statement = &mut self.statement;
-        if let Some((place, rows)) = statement.rows.take() {
-            patch(&mut statement.series, place, rows);
+        if let Some((offset, rows)) = statement.rows.take() {
+            patch_length(&mut statement.series, offset, rows);
             if partial {
-                string("partial", &mut statement.series);
+                write_string("partial", &mut statement.series);
                 statement.series.push(0xc3);
                 // The `partial` entry was not counted when the map was begun.
-                if let Some(head) = statement.series.get_mut(statement.head) {
-                    *head += 1;
+                if let Some(map_header) = statement.series.get_mut(statement.map_offset) {
+                    *map_header += 1;
                 }
             }
         }
-        statement.open = None;
+        statement.open_series = None;
     }
 
     fn open_series(&mut self, chunk: &SeriesChunk) {
         let statement = &mut self.statement;
         let out = &mut statement.series;
-        let named = !chunk.key.name.is_empty();
-        let tagged = !chunk.key.tags.is_empty();
-        statement.head = out.len();
-        map(2 + u8::from(named) + u8::from(tagged), out);
-        if named {
-            string("name", out);
-            string(&chunk.key.name, out);
+        let has_name = !chunk.key.name.is_empty();
+        let has_tags = !chunk.key.tags.is_empty();
+        statement.map_offset = out.len();
+        begin_map(2 + u8::from(has_name) + u8::from(has_tags), out);
+        if has_name {
+            write_string("name", out);
+            write_string(&chunk.key.name, out);
         }
-        if tagged {
-            string("tags", out);
+        if has_tags {
+            write_string("tags", out);
             out.push(0xdf);
-            length(chunk.key.tags.len(), out);
+            write_length(chunk.key.tags.len(), out);
             for (key, value) in &chunk.key.tags {
-                string(key, out);
-                string(value, out);
+                write_string(key, out);
+                write_string(value, out);
             }
         }
-        string("columns", out);
-        array(chunk.columns.len(), out);
+        write_string("columns", out);
+        begin_array(chunk.columns.len(), out);
         for column in chunk.columns.iter() {
-            string(column, out);
+            write_string(column, out);
         }
-        string("values", out);
-        statement.rows = Some((array(0, out), 0));
-        statement.count += 1;
-        statement.open = Some(chunk.slice(0, 0));
+        write_string("values", out);
+        statement.rows = Some((begin_array(0, out), 0));
+        statement.series_count += 1;
+        statement.open_series = Some(chunk.slice(0, 0));
     }
 
-    fn rows(&mut self, chunk: &SeriesChunk) {
+    fn write_rows(&mut self, chunk: &SeriesChunk) {
         let width = chunk.values.len() + usize::from(chunk.times.is_some());
         for row in 0..chunk.rows() {
             let out = &mut self.statement.series;
-            array(width, out);
+            begin_array(width, out);
             if let Some(times) = &chunk.times {
-                timestamp(times[row], self.options.epoch, self.statement.timezone, out);
+                write_timestamp(times[row], self.options.epoch, self.statement.timezone, out);
             }
             for column in &chunk.values {
-                value(column, row, out);
+                write_value(column, row, out);
             }
         }
         if let Some((_, count)) = &mut self.statement.rows {
@@ -111,59 +111,59 @@ impl MsgpackEncoder {
         }
     }
 
-    fn result(&mut self, partial: bool, error: Option<&str>) {
+    fn write_result(&mut self, partial: bool, error: Option<&str>) {
         let document = &mut self.document;
         let (_, count) = self.results.get_or_insert_with(|| {
-            map(1, document);
-            string("results", document);
-            (array(0, document), 0)
+            begin_map(1, document);
+            write_string("results", document);
+            (begin_array(0, document), 0)
         });
         *count += 1;
         if let Some(error) = error {
-            map(1, document);
-            string("error", document);
-            string(error, document);
+            begin_map(1, document);
+            write_string("error", document);
+            write_string(error, document);
             return;
         }
         let messages = std::mem::take(&mut self.statement.messages);
-        map(
+        begin_map(
             2 + u8::from(!messages.is_empty()) + u8::from(partial),
             document,
         );
-        string("statement_id", document);
-        integer(i64::try_from(self.statement.id).unwrap_or(0), document);
+        write_string("statement_id", document);
+        write_integer(i64::try_from(self.statement.id).unwrap_or(0), document);
         if !messages.is_empty() {
-            string("messages", document);
-            array(messages.len(), document);
+            write_string("messages", document);
+            begin_array(messages.len(), document);
             for message in &messages {
-                map(2, document);
-                string("level", document);
-                string(&message.level, document);
-                string("text", document);
-                string(&message.text, document);
+                begin_map(2, document);
+                write_string("level", document);
+                write_string(&message.level, document);
+                write_string("text", document);
+                write_string(&message.text, document);
             }
         }
-        string("series", document);
-        array(self.statement.count as usize, document);
+        write_string("series", document);
+        begin_array(self.statement.series_count as usize, document);
         document.append(&mut self.statement.series);
-        self.statement.count = 0;
+        self.statement.series_count = 0;
         if partial {
-            string("partial", document);
+            write_string("partial", document);
             document.push(0xc3);
         }
     }
 
     fn flush(&mut self, out: &mut Vec<u8>) {
-        if let Some((place, count)) = self.results.take() {
-            patch(&mut self.document, place, count);
+        if let Some((offset, count)) = self.results.take() {
+            patch_length(&mut self.document, offset, count);
             out.append(&mut self.document);
         }
     }
 
     /// Writes a document with the rows so far.
-    fn document(&mut self, series_goes_on: bool, out: &mut Vec<u8>) {
-        self.close_series(series_goes_on);
-        self.result(true, None);
+    fn write_document(&mut self, series_continues: bool, out: &mut Vec<u8>) {
+        self.close_series(series_continues);
+        self.write_result(true, None);
         self.flush(out);
     }
 }
@@ -177,55 +177,58 @@ impl Encode for MsgpackEncoder {
         &mut self,
         id: usize,
         timezone: Option<Tz>,
-        messages: &[Message],
+        messages: &[ResultMessage],
         _out: &mut Vec<u8>,
     ) {
-        self.statement = Statement {
+        self.statement = StatementState {
             id,
             timezone,
             messages: messages.to_vec(),
-            ..Statement::default()
+            ..StatementState::default()
         };
     }
 
-    fn keep_whole(&mut self) {
-        self.statement.whole = true;
+    fn disable_chunking(&mut self) {
+        self.statement.single_document = true;
     }
 
-    fn chunk(&mut self, chunk: &SeriesChunk, out: &mut Vec<u8>) {
-        let goes_on =
+    fn write_chunk(&mut self, chunk: &SeriesChunk, out: &mut Vec<u8>) {
+        let is_same_series =
             |open: &Option<SeriesChunk>| open.as_ref().is_some_and(|open| chunk.continues(open));
-        if self.statement.open.is_some() && !goes_on(&self.statement.open) {
-            if self.options.chunk_rows.is_some() && !self.statement.whole {
-                self.document(false, out);
+        if self.statement.open_series.is_some() && !is_same_series(&self.statement.open_series) {
+            if self.options.chunk_rows.is_some() && !self.statement.single_document {
+                self.write_document(false, out);
             } else {
                 self.close_series(false);
             }
         }
-        let most = self.options.chunk_rows.filter(|_| !self.statement.whole);
-        let most = most.map_or(usize::MAX, |rows| rows.max(1));
+        let max_rows = self
+            .options
+            .chunk_rows
+            .filter(|_| !self.statement.single_document);
+        let max_rows = max_rows.map_or(usize::MAX, |rows| rows.max(1));
         if chunk.times.is_none() && chunk.values.is_empty() {
             self.open_series(chunk);
         }
         let mut from = 0;
         while from < chunk.rows() {
             let written = self.statement.rows.map_or(0, |(_, rows)| rows as usize);
-            if written >= most {
-                self.document(true, out);
+            if written >= max_rows {
+                self.write_document(true, out);
                 continue;
             }
-            if self.statement.open.is_none() {
+            if self.statement.open_series.is_none() {
                 self.open_series(chunk);
             }
-            let rows = (chunk.rows() - from).min(most - written);
-            self.rows(&chunk.slice(from, rows));
+            let rows = (chunk.rows() - from).min(max_rows - written);
+            self.write_rows(&chunk.slice(from, rows));
             from += rows;
         }
     }
 
     fn end_statement(&mut self, error: Option<&str>, out: &mut Vec<u8>) {
         self.close_series(false);
-        self.result(false, error);
+        self.write_result(false, error);
         if self.options.chunk_rows.is_some() {
             self.flush(out);
         }
@@ -237,46 +240,46 @@ impl Encode for MsgpackEncoder {
 }
 
 /// Appends the document of a failed request.
-pub fn error(text: &str, out: &mut Vec<u8>) {
-    map(1, out);
-    string("error", out);
-    string(text, out);
+pub fn write_error(text: &str, out: &mut Vec<u8>) {
+    begin_map(1, out);
+    write_string("error", out);
+    write_string(text, out);
 }
 
-fn length(len: usize, out: &mut Vec<u8>) {
+fn write_length(len: usize, out: &mut Vec<u8>) {
     out.extend_from_slice(&u32::try_from(len).unwrap_or(u32::MAX).to_be_bytes());
 }
 
 /// Begins an array and returns the position of its length.
-fn array(len: usize, out: &mut Vec<u8>) -> usize {
+fn begin_array(len: usize, out: &mut Vec<u8>) -> usize {
     out.push(0xdd);
-    length(len, out);
+    write_length(len, out);
     out.len() - 4
 }
 
-fn patch(out: &mut [u8], place: usize, len: u32) {
-    if let Some(bytes) = out.get_mut(place..place + 4) {
+fn patch_length(out: &mut [u8], offset: usize, len: u32) {
+    if let Some(bytes) = out.get_mut(offset..offset + 4) {
         bytes.copy_from_slice(&len.to_be_bytes());
     }
 }
 
-fn map(len: u8, out: &mut Vec<u8>) {
+fn begin_map(len: u8, out: &mut Vec<u8>) {
     out.push(0x80 | (len & 0x0f));
 }
 
-fn string(text: &str, out: &mut Vec<u8>) {
+fn write_string(text: &str, out: &mut Vec<u8>) {
     match u8::try_from(text.len()) {
         Ok(len) if len < 32 => out.push(0xa0 | len),
         Ok(len) => out.extend_from_slice(&[0xd9, len]),
         Err(_) => {
             out.push(0xdb);
-            length(text.len(), out);
+            write_length(text.len(), out);
         }
     }
     out.extend_from_slice(text.as_bytes());
 }
 
-fn integer(value: i64, out: &mut Vec<u8>) {
+fn write_integer(value: i64, out: &mut Vec<u8>) {
     match i8::try_from(value) {
         Ok(small) if small >= -32 => out.push(small.cast_unsigned()),
         _ => {
@@ -286,43 +289,43 @@ fn integer(value: i64, out: &mut Vec<u8>) {
     }
 }
 
-fn timestamp(at: i64, epoch: Epoch, timezone: Option<Tz>, out: &mut Vec<u8>) {
+fn write_timestamp(time_ns: i64, epoch: Epoch, timezone: Option<Tz>, out: &mut Vec<u8>) {
     match epoch {
         Epoch::Rfc3339 => {}
         Epoch::Text => {
             let mut text = Vec::with_capacity(35);
-            time::rfc3339(at, timezone, &mut text);
-            return string(&String::from_utf8_lossy(&text), out);
+            time::write_rfc3339(time_ns, timezone, &mut text);
+            return write_string(&String::from_utf8_lossy(&text), out);
         }
-        unit => return integer(at / unit.divisor(), out),
+        unit => return write_integer(time_ns / unit.divisor(), out),
     }
     out.extend_from_slice(&[0xc7, 12, 5]);
-    out.extend_from_slice(&at.div_euclid(1_000_000_000).to_be_bytes());
-    let nanos = u32::try_from(at.rem_euclid(1_000_000_000)).unwrap_or(0);
+    out.extend_from_slice(&time_ns.div_euclid(1_000_000_000).to_be_bytes());
+    let nanos = u32::try_from(time_ns.rem_euclid(1_000_000_000)).unwrap_or(0);
     out.extend_from_slice(&nanos.to_be_bytes());
 }
 
-fn value(column: &Column, row: usize, out: &mut Vec<u8>) {
+fn write_value(column: &Column, row: usize, out: &mut Vec<u8>) {
     match column {
         Column::Float(a) if a.is_valid(row) && a.value(row).is_finite() => {
             out.push(0xcb);
             out.extend_from_slice(&a.value(row).to_be_bytes());
         }
-        Column::Integer(a) if a.is_valid(row) => integer(a.value(row), out),
+        Column::Integer(a) if a.is_valid(row) => write_integer(a.value(row), out),
         Column::Unsigned(a) if a.is_valid(row) => {
             out.push(0xcf);
             out.extend_from_slice(&a.value(row).to_be_bytes());
         }
-        Column::String(a) if a.is_valid(row) => string(a.value(row), out),
+        Column::String(a) if a.is_valid(row) => write_string(a.value(row), out),
         Column::Boolean(a) if a.is_valid(row) => out.push(if a.value(row) { 0xc3 } else { 0xc2 }),
         Column::Mixed(values) => match &values[row] {
-            Value::Texts(texts) => {
-                array(texts.len(), out);
+            Value::StringList(texts) => {
+                begin_array(texts.len(), out);
                 for text in texts {
-                    string(text, out);
+                    write_string(text, out);
                 }
             }
-            other => value(&Column::repeated(other, 1), 0, out),
+            other => write_value(&Column::repeated(other, 1), 0, out),
         },
         _ => out.push(0xc0),
     }

@@ -1,7 +1,7 @@
 //! Formats numbers as Go does.
 
 /// The digits of each number below 1,000, padded to three, and their count.
-static SMALL: [[u8; 4]; 1_000] = {
+static SMALL_INTEGERS: [[u8; 4]; 1_000] = {
     let (mut table, mut value) = ([[0; 4]; 1_000], 0);
     while value < table.len() {
         let [a, b, c] = [
@@ -21,8 +21,8 @@ static SMALL: [[u8; 4]; 1_000] = {
 
 /// Percentages and small counts are frequent. They take no branch on their length, which cannot be predicted.
 #[inline]
-pub(super) fn integer(value: i64, out: &mut Vec<u8>) {
-    match SMALL.get(value as usize) {
+pub(super) fn write_integer(value: i64, out: &mut Vec<u8>) {
+    match SMALL_INTEGERS.get(value as usize) {
         Some(entry @ [.., digits]) => {
             let end = out.len() + usize::from(*digits);
             out.extend_from_slice(entry);
@@ -32,33 +32,33 @@ pub(super) fn integer(value: i64, out: &mut Vec<u8>) {
     }
 }
 
-pub(super) fn unsigned(value: u64, out: &mut Vec<u8>) {
+pub(super) fn write_unsigned(value: u64, out: &mut Vec<u8>) {
     out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
 }
 
 /// Below this value, a float without a fraction is printed like an integer.
-const WHOLE_MAX: f64 = 1e15;
+const MAX_INTEGRAL_FLOAT: f64 = 1e15;
 
 /// Appends the shortest decimal that parses back to a finite float. With `exponents`, values below 1e-6 and from 1e21
 /// on are printed with an exponent, as in JSON.
-pub(super) fn float(value: f64, exponents: bool, out: &mut Vec<u8>) {
-    if value.abs() < WHOLE_MAX && value.fract() == 0.0 {
+pub(super) fn write_float(value: f64, exponents: bool, out: &mut Vec<u8>) {
+    if value.abs() < MAX_INTEGRAL_FLOAT && value.fract() == 0.0 {
         if value == 0.0 && value.is_sign_negative() {
             out.push(b'-');
         }
-        return integer(value as i64, out);
+        return write_integer(value as i64, out);
     }
     let mut buffer = ryu::Buffer::new();
     let text = buffer.format_finite(value).as_bytes();
     if !text.contains(&b'e') {
-        let whole = text.strip_suffix(b".0").unwrap_or(text);
-        let small = value.abs() < 1e-6;
-        if !(small && exponents) {
-            out.extend_from_slice(whole);
+        let trimmed = text.strip_suffix(b".0").unwrap_or(text);
+        let is_tiny = value.abs() < 1e-6;
+        if !(is_tiny && exponents) {
+            out.extend_from_slice(trimmed);
             return;
         }
     }
-    layout(&Decimal::parse(text), exponents, out);
+    write_decimal(&Decimal::parse(text), exponents, out);
 }
 
 /// `0.digits × 10^point`.
@@ -80,12 +80,12 @@ impl Decimal {
             .next()
             .and_then(|text| std::str::from_utf8(text).ok()?.parse().ok())
             .unwrap_or(0);
-        let whole = mantissa.iter().take_while(|c| **c != b'.').count();
+        let integer_digits = mantissa.iter().take_while(|c| **c != b'.').count();
         let mut digits: Vec<u8> = mantissa.iter().copied().filter(|c| *c != b'.').collect();
-        let mut point = exponent + i32::try_from(whole).unwrap_or(0);
-        let leading = digits.iter().take_while(|c| **c == b'0').count();
-        digits.drain(..leading);
-        point -= i32::try_from(leading).unwrap_or(0);
+        let mut point = exponent + i32::try_from(integer_digits).unwrap_or(0);
+        let leading_zeros = digits.iter().take_while(|c| **c == b'0').count();
+        digits.drain(..leading_zeros);
+        point -= i32::try_from(leading_zeros).unwrap_or(0);
         while digits.last() == Some(&b'0') {
             digits.pop();
         }
@@ -97,7 +97,7 @@ impl Decimal {
     }
 }
 
-fn layout(decimal: &Decimal, exponents: bool, out: &mut Vec<u8>) {
+fn write_decimal(decimal: &Decimal, exponents: bool, out: &mut Vec<u8>) {
     let Decimal { digits, point, .. } = decimal;
     if decimal.negative {
         out.push(b'-');
@@ -111,54 +111,54 @@ fn layout(decimal: &Decimal, exponents: bool, out: &mut Vec<u8>) {
         }
         out.push(b'e');
         out.push(if exponent < 0 { b'-' } else { b'+' });
-        return integer(i64::from(exponent.abs()), out);
+        return write_integer(i64::from(exponent.abs()), out);
     }
-    let Ok(whole) = usize::try_from(*point) else {
+    let Ok(integer_digits) = usize::try_from(*point) else {
         out.extend_from_slice(b"0.");
         out.resize(out.len() + point.unsigned_abs() as usize, b'0');
         out.extend_from_slice(digits);
         return;
     };
-    if whole == 0 {
+    if integer_digits == 0 {
         out.extend_from_slice(b"0.");
         out.extend_from_slice(digits);
-    } else if whole >= digits.len() {
+    } else if integer_digits >= digits.len() {
         out.extend_from_slice(digits);
-        out.resize(out.len() + whole - digits.len(), b'0');
+        out.resize(out.len() + integer_digits - digits.len(), b'0');
     } else {
-        out.extend_from_slice(&digits[..whole]);
+        out.extend_from_slice(&digits[..integer_digits]);
         out.push(b'.');
-        out.extend_from_slice(&digits[whole..]);
+        out.extend_from_slice(&digits[integer_digits..]);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{float, integer};
+    use super::{write_float, write_integer};
 
     #[test]
-    fn integers_within_and_around_the_table_have_their_digits() {
+    fn small_integers_match_std_formatting() {
         for value in -1_100..1_100 {
             let mut out = b"[".to_vec();
-            integer(value, &mut out);
+            write_integer(value, &mut out);
             assert_eq!(out, format!("[{value}").as_bytes());
         }
     }
 
     fn json(value: f64) -> String {
         let mut out = Vec::new();
-        float(value, true, &mut out);
+        write_float(value, true, &mut out);
         String::from_utf8(out).expect("ASCII")
     }
 
     fn csv(value: f64) -> String {
         let mut out = Vec::new();
-        float(value, false, &mut out);
+        write_float(value, false, &mut out);
         String::from_utf8(out).expect("ASCII")
     }
 
     #[test]
-    fn floats_print_as_go_does() {
+    fn floats_match_go_formatting() {
         for (value, text) in [
             (0.0, "0"),
             (-0.0, "-0"),
@@ -194,10 +194,10 @@ mod tests {
     }
 
     #[test]
-    fn integers_print_to_the_ends() {
+    fn extreme_integers_match_std_formatting() {
         for value in [0, -1, 42, i64::MAX, i64::MIN] {
             let mut out = Vec::new();
-            integer(value, &mut out);
+            write_integer(value, &mut out);
             assert_eq!(String::from_utf8(out).expect("ASCII"), value.to_string());
         }
     }

@@ -3,12 +3,12 @@
 use std::cell::Cell;
 
 use chrono_tz::Tz;
-use points::calendar::date_of_day;
+use points::calendar::date_from_days;
 
-use super::number::integer;
+use super::number::write_integer;
 use crate::window::zone_offset;
 
-const NANOS: i64 = 1_000_000_000;
+const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
 /// The decimal digits of a number below `10^N`, padded with zeros.
 fn digits<const N: usize>(mut value: u64) -> [u8; N] {
@@ -21,7 +21,7 @@ fn digits<const N: usize>(mut value: u64) -> [u8; N] {
 }
 
 /// The two digits of a number below 60.
-fn two(value: u64) -> [u8; 2] {
+fn two_digits(value: u64) -> [u8; 2] {
     const PAIRS: &[u8; 120] = b"000102030405060708091011121314151617181920212223242526272829\
                                 303132333435363738394041424344454647484950515253545556575859";
     PAIRS.as_chunks().0[value as usize]
@@ -38,27 +38,27 @@ fn date(days: i64) -> [u8; 10] {
     if last == days {
         return text;
     }
-    let (year, month, day) = date_of_day(days);
+    let (year, month, day) = date_from_days(days);
     let [y0, y1, y2, y3] = digits(year.unsigned_abs());
-    let [[m0, m1], [d0, d1]] = [two(month), two(day)];
+    let [[m0, m1], [d0, d1]] = [two_digits(month), two_digits(day)];
     let text = [y0, y1, y2, y3, b'-', m0, m1, b'-', d0, d1];
     LAST_DATE.set((days, text));
     text
 }
 
 /// Appends a time in RFC 3339, with as many decimals as necessary, in UTC or with the offset of a zone.
-pub(super) fn rfc3339(time: i64, timezone: Option<Tz>, out: &mut Vec<u8>) {
-    let offset = timezone.map_or(0, |zone| zone_offset(zone, time)) / NANOS;
-    let local = time.div_euclid(NANOS) + offset;
-    let nanos = time.rem_euclid(NANOS).unsigned_abs();
+pub(super) fn write_rfc3339(time: i64, timezone: Option<Tz>, out: &mut Vec<u8>) {
+    let offset = timezone.map_or(0, |zone| zone_offset(zone, time)) / NANOS_PER_SECOND;
+    let local = time.div_euclid(NANOS_PER_SECOND) + offset;
+    let nanos = time.rem_euclid(NANOS_PER_SECOND).unsigned_abs();
     out.extend_from_slice(&date(local.div_euclid(86_400)));
     let second_of_day = local.rem_euclid(86_400).unsigned_abs();
     let from = out.len();
     out.extend_from_slice(b"T00:00:00");
     let clock = &mut out[from..];
-    clock[1..3].copy_from_slice(&two(second_of_day / 3600));
-    clock[4..6].copy_from_slice(&two(second_of_day / 60 % 60));
-    clock[7..9].copy_from_slice(&two(second_of_day % 60));
+    clock[1..3].copy_from_slice(&two_digits(second_of_day / 3600));
+    clock[4..6].copy_from_slice(&two_digits(second_of_day / 60 % 60));
+    clock[7..9].copy_from_slice(&two_digits(second_of_day % 60));
     if nanos > 0 {
         out.push(b'.');
         out.extend_from_slice(&digits::<9>(nanos));
@@ -72,29 +72,29 @@ pub(super) fn rfc3339(time: i64, timezone: Option<Tz>, out: &mut Vec<u8>) {
     }
     out.push(if offset < 0 { b'-' } else { b'+' });
     let minutes = offset.unsigned_abs() / 60;
-    out.extend_from_slice(&two(minutes / 60));
+    out.extend_from_slice(&two_digits(minutes / 60));
     out.push(b':');
-    out.extend_from_slice(&two(minutes % 60));
+    out.extend_from_slice(&two_digits(minutes % 60));
 }
 
 /// Appends a time as a number of units, truncated towards zero.
-pub(super) fn epoch(time: i64, divisor: i64, out: &mut Vec<u8>) {
-    integer(time / divisor, out);
+pub(super) fn write_epoch(time: i64, divisor: i64, out: &mut Vec<u8>) {
+    write_integer(time / divisor, out);
 }
 
 #[cfg(test)]
 mod tests {
-    use super::rfc3339;
+    use super::write_rfc3339;
 
     fn text(time: i64, zone: Option<&str>) -> String {
         let mut out = Vec::new();
         let zone = zone.map(|name| name.parse().expect("a zone"));
-        rfc3339(time, zone, &mut out);
+        write_rfc3339(time, zone, &mut out);
         String::from_utf8(out).expect("ASCII")
     }
 
     #[test]
-    fn times_have_only_the_decimals_they_need() {
+    fn rfc3339_omits_trailing_zeros() {
         assert_eq!(text(0, None), "1970-01-01T00:00:00Z");
         assert_eq!(text(1_500_000_000, None), "1970-01-01T00:00:01.5Z");
         assert_eq!(text(1, None), "1970-01-01T00:00:00.000000001Z");
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn zones_show_their_offset() {
+    fn rfc3339_includes_zone_offset() {
         let winter = 1_546_300_800_000_000_000;
         assert_eq!(
             text(winter, Some("America/New_York")),

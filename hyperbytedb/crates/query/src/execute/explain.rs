@@ -14,9 +14,9 @@ use super::execute_select;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::output::SeriesChunk;
-use crate::scan::{Aggregate, Batches, Output, Reader, Scan, ScanPlan};
+use crate::scan::{AggregateCall, Batches, Scan, ScanOutput, ScanPlan, ScanReader};
 use crate::schema::SchemaView;
-use crate::show::{chunk, strings};
+use crate::show::{result_chunk, string_column};
 
 /// Returns the lines of `EXPLAIN` in InfluxDB's columns. Both forms execute the statement: `EXPLAIN ANALYZE` reads the
 /// data and discards the rows, `EXPLAIN` runs on scans that return none.
@@ -27,17 +27,17 @@ pub fn explain(
     select: &SelectStatement,
     analyze: bool,
     schema: &dyn SchemaView,
-    reader: &dyn Reader,
+    reader: &dyn ScanReader,
     context: &QueryContext,
 ) -> Result<Vec<SeriesChunk>, QueryError> {
-    let recorder = Recorder {
+    let recorder = RecordingReader {
         reader,
         analyze,
         scans: Mutex::default(),
     };
-    let began = Instant::now();
+    let start = Instant::now();
     let output = execute_select(select, schema, &recorder, context)?;
-    let planned = began.elapsed();
+    let planning_time = start.elapsed();
     let (mut rows, mut series) = (0, 0);
     let mut last: Option<SeriesChunk> = None;
     for chunk in output.chunks {
@@ -60,71 +60,71 @@ pub fn explain(
             context.scan_budget.bytes()
         ));
         lines.push(format!(
-            "result: {rows} rows in {series} series, planned in {planned:.1?}, total time {:.1?}",
-            began.elapsed()
+            "result: {rows} rows in {series} series, planned in {planning_time:.1?}, total time {:.1?}",
+            start.elapsed()
         ));
     }
-    let column = strings(lines.iter().map(String::as_str));
+    let column = string_column(lines.iter().map(String::as_str));
     let title = if analyze {
         "EXPLAIN ANALYZE"
     } else {
         "QUERY PLAN"
     };
-    Ok(vec![chunk("", &[title], vec![column])])
+    Ok(vec![result_chunk("", &[title], vec![column])])
 }
 
 /// A reader that records every scan.
-struct Recorder<'a> {
-    reader: &'a dyn Reader,
+struct RecordingReader<'a> {
+    reader: &'a dyn ScanReader,
     analyze: bool,
-    scans: Mutex<Vec<Recorded>>,
+    scans: Mutex<Vec<RecordedScan>>,
 }
 
-struct Recorded {
+struct RecordedScan {
     scan: Scan,
     plan: Option<ScanPlan>,
-    delivered: Arc<Delivered>,
+    counters: Arc<ScanCounters>,
 }
 
 /// The rows and the time of one scan.
 #[derive(Default)]
-struct Delivered {
+struct ScanCounters {
     rows: AtomicU64,
     batches: AtomicU64,
     /// The time spent in the reader.
     nanos: AtomicU64,
 }
 
-impl Delivered {
+impl ScanCounters {
     /// Measures the time of one step of the reader.
     fn timed<T>(&self, step: impl FnOnce() -> T) -> T {
-        let began = Instant::now();
+        let start = Instant::now();
         let result = step();
-        let nanos = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
+        let nanos = u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX);
         self.nanos.fetch_add(nanos, Ordering::Relaxed);
         result
     }
 }
 
-impl Reader for Recorder<'_> {
+impl ScanReader for RecordingReader<'_> {
     fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<Batches, QueryError> {
         let plan = self.reader.explain(scan, context)?;
-        let delivered = Arc::<Delivered>::default();
-        self.scans.lock().push(Recorded {
+        let counters = Arc::<ScanCounters>::default();
+        self.scans.lock().push(RecordedScan {
             scan: scan.clone(),
             plan,
-            delivered: Arc::clone(&delivered),
+            counters: Arc::clone(&counters),
         });
         if !self.analyze {
             return Ok(Box::new(std::iter::empty()));
         }
-        let mut batches = delivered.timed(|| self.reader.scan(scan, context))?;
+        let mut batches = counters.timed(|| self.reader.scan(scan, context))?;
         Ok(Box::new(std::iter::from_fn(move || {
-            let batch = delivered.timed(|| batches.next())?;
+            let batch = counters.timed(|| batches.next())?;
             if let Ok(batch) = &batch {
-                delivered.batches.fetch_add(1, Ordering::Relaxed);
+                counters.batches.fetch_add(1, Ordering::Relaxed);
                 let rows = batch.num_rows() as u64;
-                delivered.rows.fetch_add(rows, Ordering::Relaxed);
+                counters.rows.fetch_add(rows, Ordering::Relaxed);
             }
             Some(batch)
         })))
@@ -134,12 +134,12 @@ impl Reader for Recorder<'_> {
         self.reader.explain(scan, context)
     }
 
-    fn only_plans(&self) -> bool {
+    fn is_plan_only(&self) -> bool {
         !self.analyze
     }
 }
 
-impl Recorded {
+impl RecordedScan {
     fn lines(&self, analyze: bool) -> Vec<String> {
         let scan = &self.scan;
         let table = &scan.table;
@@ -166,16 +166,16 @@ impl Recorded {
         };
         line(format!(
             "output: {}, ordered by time {order}",
-            output(&scan.output)
+            describe_output(&scan.output)
         ));
         match &self.plan {
             None => line("measurement not found".to_owned()),
             Some(plan) => {
                 line(format!("executor: {} ({})", plan.executor, plan.reason));
-                line(format!("series: {} of {}", plan.series, plan.series_all));
+                line(format!("series: {} of {}", plan.series, plan.total_series));
                 line(format!(
                     "sources: {} files ({} bytes), {} memtable runs, about {} rows, {} merge windows",
-                    plan.files, plan.file_bytes, plan.runs, plan.rows, plan.windows
+                    plan.files, plan.file_bytes, plan.runs, plan.rows, plan.merge_windows
                 ));
                 if let Some(sql) = plan.sql.as_ref().filter(|sql| !sql.is_empty()) {
                     line(format!("sql: {sql}"));
@@ -186,22 +186,22 @@ impl Recorded {
             let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
             line(format!(
                 "returned: {} rows in {} batches, {:.1?} in the executor",
-                get(&self.delivered.rows),
-                get(&self.delivered.batches),
-                Duration::from_nanos(get(&self.delivered.nanos))
+                get(&self.counters.rows),
+                get(&self.counters.batches),
+                Duration::from_nanos(get(&self.counters.nanos))
             ));
         }
         lines
     }
 }
 
-fn output(output: &Output) -> String {
-    match output {
-        Output::Rows {
+fn describe_output(describe_output: &ScanOutput) -> String {
+    match describe_output {
+        ScanOutput::Rows {
             fields,
             tags,
             limit,
-            best,
+            top_n,
         } => {
             let names = fields.iter().map(|field| &field.name).chain(tags);
             let mut text = format!(
@@ -212,13 +212,13 @@ fn output(output: &Output) -> String {
                 // Writing to a string cannot fail.
                 let _infallible = write!(text, ", limit {limit} per group");
             }
-            if let Some(best) = best {
+            if let Some(best) = top_n {
                 let _infallible = write!(text, ", top or bottom {} per series", best.count);
             }
             text
         }
-        Output::Aggregates { window, calls } => {
-            let call = |call: &Aggregate| {
+        ScanOutput::Aggregates { window, calls } => {
+            let call = |call: &AggregateCall| {
                 let function = format!("{:?}", call.function).to_lowercase();
                 format!("{function}({})", call.field.name)
             };

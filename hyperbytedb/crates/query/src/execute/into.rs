@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, HashMap};
 
 use influxql::ast::{self, Fill, Measurement, MeasurementName, SelectStatement};
 
-use super::run;
+use super::run_plan;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::output::SelectOutput;
-use crate::plan::{Select, Source, Table, plan, plan_within, sources};
-use crate::scan::{FieldType, Reader, TimeBounds};
+use crate::plan::{PlanSource, SelectPlan, SourceTable, plan, plan_within, sources};
+use crate::scan::{FieldType, ScanReader, TimeBounds};
 use crate::schema::SchemaView;
 
 /// Rows that have the same columns.
@@ -32,37 +32,40 @@ pub struct IntoPart<'a> {
 pub fn execute_into(
     statement: &SelectStatement,
     schema: &dyn SchemaView,
-    reader: &dyn Reader,
+    reader: &dyn ScanReader,
     context: &QueryContext,
     visit: &mut dyn FnMut(IntoPart<'_>) -> Result<(), QueryError>,
 ) -> Result<(), QueryError> {
-    let joint = plan(statement, schema, context)?;
+    let combined_plan = plan(statement, schema, context)?;
     let target = statement.target.as_ref();
     let keeps_names = target.is_some_and(|target| target.name == MeasurementName::BackReference);
-    if !keeps_names || !has_conflicting_types(&joint, &mut HashMap::new()) {
+    if !keeps_names || !has_conflicting_types(&combined_plan, &mut HashMap::new()) {
         return visit(IntoPart {
-            output: run(&joint, reader, context)?,
+            output: run_plan(&combined_plan, reader, context)?,
             widens_integers: false,
         });
     }
-    for (measurement, single) in split_by_measurement(statement, schema, context)? {
+    for (measurement, single_statement) in split_by_measurement(statement, schema, context)? {
         context.check()?;
-        let periods = match plan(&single, schema, context) {
-            Ok(planned) => type_periods(&planned, schema),
+        let periods = match plan(&single_statement, schema, context) {
+            Ok(period_plan) => type_periods(&period_plan, schema),
             Err(_) => vec![TimeBounds::ALL],
         };
         for period in periods {
-            let planned = plan_within(&single, schema, context, period);
-            let output = match planned.and_then(|planned| run(&planned, reader, context)) {
-                // `mean(value)` must skip a measurement whose `value` is a string, as it does in a plain `SELECT`.
-                Err(QueryError::Invalid(_)) => {
-                    run(&restrict(&joint, &measurement, period), reader, context)?
-                }
-                other => other?,
-            };
+            let period_plan = plan_within(&single_statement, schema, context, period);
+            let output =
+                match period_plan.and_then(|period_plan| run_plan(&period_plan, reader, context)) {
+                    // `mean(value)` must skip a measurement whose `value` is a string, as it does in a plain `SELECT`.
+                    Err(QueryError::Invalid(_)) => run_plan(
+                        &restrict(&combined_plan, &measurement, period),
+                        reader,
+                        context,
+                    )?,
+                    other => other?,
+                };
             visit(IntoPart {
                 output,
-                widens_integers: !joint.is_raw(),
+                widens_integers: !combined_plan.is_raw(),
             })?;
         }
     }
@@ -70,10 +73,13 @@ pub fn execute_into(
 }
 
 /// Returns true if a field has more than one type in the tables of a statement.
-fn has_conflicting_types<'a>(select: &'a Select, seen: &mut HashMap<&'a str, FieldType>) -> bool {
+fn has_conflicting_types<'a>(
+    select: &'a SelectPlan,
+    seen: &mut HashMap<&'a str, FieldType>,
+) -> bool {
     select.sources.iter().any(|source| match source {
-        Source::Subquery(inner) => has_conflicting_types(inner, seen),
-        Source::Table(table) => {
+        PlanSource::Subquery(inner) => has_conflicting_types(inner, seen),
+        PlanSource::Table(table) => {
             let mut fields = table.info.fields.iter();
             !table.info.other_types.is_empty()
                 || fields
@@ -94,10 +100,10 @@ fn split_by_measurement(
     };
     let mut statements = BTreeMap::new();
     let mut add = |measurement: String, source: ast::Source| {
-        let single = statements
+        let single_statement = statements
             .entry(measurement)
             .or_insert_with(|| template.clone());
-        single.sources.push(source);
+        single_statement.sources.push(source);
     };
     for source in &statement.sources {
         match source {
@@ -107,12 +113,12 @@ fn split_by_measurement(
                 }
             }
             ast::Source::Measurement(pattern) => {
-                for table in sources::tables(pattern, schema, context)? {
-                    let named = Measurement {
+                for table in sources::resolve_tables(pattern, schema, context)? {
+                    let exact_source = Measurement {
                         name: MeasurementName::Name(table.measurement.clone()),
                         ..pattern.clone()
                     };
-                    add(table.measurement, ast::Source::Measurement(named));
+                    add(table.measurement, ast::Source::Measurement(exact_source));
                 }
             }
         }
@@ -121,12 +127,12 @@ fn split_by_measurement(
 }
 
 /// A plan with its types as they are, for one measurement and period.
-fn restrict(select: &Select, measurement: &str, period: TimeBounds) -> Select {
+fn restrict(select: &SelectPlan, measurement: &str, period: TimeBounds) -> SelectPlan {
     let sources = select.sources.iter().filter_map(|source| match source {
-        Source::Table(table) => (table.name.measurement == measurement).then(|| source.clone()),
-        Source::Subquery(inner) => {
+        PlanSource::Table(table) => (table.name.measurement == measurement).then(|| source.clone()),
+        PlanSource::Subquery(inner) => {
             let inner = restrict(inner, measurement, TimeBounds::ALL);
-            Some(Source::Subquery(Box::new(inner)))
+            Some(PlanSource::Subquery(Box::new(inner)))
         }
     });
     let mut restricted = select.with_sources(sources.collect());
@@ -136,12 +142,12 @@ fn restrict(select: &Select, measurement: &str, period: TimeBounds) -> Select {
 
 /// Splits all time where a field of the only table changes its type. Statements whose rows depend on each other are not
 /// split.
-fn type_periods(select: &Select, schema: &dyn SchemaView) -> Vec<TimeBounds> {
+fn type_periods(select: &SelectPlan, schema: &dyn SchemaView) -> Vec<TimeBounds> {
     let is_copy = select.is_raw()
         && [select.limit, select.offset, select.slimit, select.soffset] == [0; 4]
         && select.fill != Fill::Previous;
     let starts = match select.sources.as_slice() {
-        [Source::Table(table)] if is_copy && !table.info.other_types.is_empty() => {
+        [PlanSource::Table(table)] if is_copy && !table.info.other_types.is_empty() => {
             type_changes(table, schema)
         }
         _ => Vec::new(),
@@ -158,7 +164,7 @@ fn type_periods(select: &Select, schema: &dyn SchemaView) -> Vec<TimeBounds> {
 }
 
 /// The starts of the shard groups in which a field has another type than in the period before.
-fn type_changes(table: &Table, schema: &dyn SchemaView) -> Vec<i64> {
+fn type_changes(table: &SourceTable, schema: &dyn SchemaView) -> Vec<i64> {
     let mut changes = Vec::new();
     let mut period: HashMap<String, FieldType> = HashMap::new();
     for start in schema.shard_groups(&table.name) {

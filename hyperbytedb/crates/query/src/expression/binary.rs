@@ -20,7 +20,7 @@ enum Numbers<T: ArrowPrimitiveType> {
 
 impl<T: ArrowPrimitiveType> Numbers<T> {
     #[inline]
-    fn at(&self, row: usize) -> T::Native {
+    fn value(&self, row: usize) -> T::Native {
         match self {
             Numbers::Array(array) => array.value(row),
             Numbers::One(value) => *value,
@@ -47,7 +47,7 @@ pub(super) fn binary(
     let types = (data_type(lhs), data_type(rhs));
     let column = match types {
         (Some(Boolean), Some(Boolean) | None) | (None, Some(Boolean)) => {
-            booleans(op, lhs, rhs, len)
+            boolean_op(op, lhs, rhs, len)
         }
         (Some(Float), Some(Float | Integer | Unsigned))
         | (Some(Integer | Unsigned), Some(Float)) => float_op(op, &floats(lhs), &floats(rhs), len),
@@ -68,7 +68,7 @@ pub(super) fn binary(
 
 /// Evaluates `=~` and `!~`.
 pub(super) fn matches(op: BinaryOp, lhs: &Operand, pattern: &regex::Regex, len: usize) -> Operand {
-    let wanted = match op {
+    let should_match = match op {
         BinaryOp::EqRegex => true,
         BinaryOp::NotEqRegex => false,
         _ => return Operand::Scalar(Value::Null),
@@ -83,16 +83,16 @@ pub(super) fn matches(op: BinaryOp, lhs: &Operand, pattern: &regex::Regex, len: 
                 let text = array.value(row);
                 // Tag columns are sorted, so adjacent values are mostly equal and the last match is reused.
                 let matched = match last {
-                    Some((before, result)) if before == text => result,
+                    Some((previous, result)) if previous == text => result,
                     _ => pattern.is_match(text),
                 };
                 last = Some((text, matched));
-                matched == wanted
+                matched == should_match
             });
             Operand::Column(Column::Boolean(BooleanArray::new(mask, None)))
         }
         Operand::Scalar(Value::String(text)) => {
-            Operand::Scalar(Value::Boolean(pattern.is_match(text) == wanted))
+            Operand::Scalar(Value::Boolean(pattern.is_match(text) == should_match))
         }
         _ => Operand::Scalar(Value::Null),
     }
@@ -101,7 +101,7 @@ pub(super) fn matches(op: BinaryOp, lhs: &Operand, pattern: &regex::Regex, len: 
 fn data_type(operand: &Operand) -> Option<DataType> {
     match operand {
         Operand::Column(column) => column.data_type(),
-        Operand::Scalar(Value::Null | Value::Texts(_)) => None,
+        Operand::Scalar(Value::Null | Value::StringList(_)) => None,
         Operand::Scalar(Value::Float(_)) => Some(DataType::Float),
         Operand::Scalar(Value::Integer(_)) => Some(DataType::Integer),
         Operand::Scalar(Value::Unsigned(_)) => Some(DataType::Unsigned),
@@ -163,7 +163,7 @@ numbers!(
     UInt64Array
 );
 
-fn union<T: ArrowPrimitiveType, U: ArrowPrimitiveType>(
+fn combined_nulls<T: ArrowPrimitiveType, U: ArrowPrimitiveType>(
     l: &Numbers<T>,
     r: &Numbers<U>,
 ) -> Option<NullBuffer> {
@@ -176,8 +176,8 @@ fn arithmetic<T: ArrowPrimitiveType>(
     len: usize,
     f: impl Fn(T::Native, T::Native) -> T::Native,
 ) -> PrimitiveArray<T> {
-    let values = (0..len).map(|row| f(l.at(row), r.at(row))).collect();
-    PrimitiveArray::new(values, union(l, r))
+    let values = (0..len).map(|row| f(l.value(row), r.value(row))).collect();
+    PrimitiveArray::new(values, combined_nulls(l, r))
 }
 
 /// Compares numbers. Null rows yield false.
@@ -194,9 +194,9 @@ fn compare<T: ArrowPrimitiveType>(
             let words = storage::simd::mask(column.values(), move |value| f(value, number));
             BooleanBuffer::new(words.into(), 0, len)
         }
-        _ => BooleanBuffer::collect_bool(len, |row| f(l.at(row), r.at(row))),
+        _ => BooleanBuffer::collect_bool(len, |row| f(l.value(row), r.value(row))),
     };
-    let values = match union(l, r) {
+    let values = match combined_nulls(l, r) {
         Some(nulls) => &values & nulls.inner(),
         None => values,
     };
@@ -267,23 +267,23 @@ fn integer_op(
 /// negative number is less than every unsigned one.
 fn unsigned_op(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option<Column> {
     let (l, r) = (unsigneds(lhs), unsigneds(rhs));
-    let negative = |operand: &Operand, row: usize| match operand {
+    let is_negative = |operand: &Operand, row: usize| match operand {
         Operand::Column(Column::Integer(a)) => a.value(row) < 0,
         Operand::Scalar(Value::Integer(v)) => *v < 0,
         _ => false,
     };
-    let ordered = |f: fn(i128, i128) -> bool| {
-        let wide = |operand: &Operand, bits: u64, row: usize| {
-            if negative(operand, row) {
+    let compare_with = |f: fn(i128, i128) -> bool| {
+        let widen = |operand: &Operand, bits: u64, row: usize| {
+            if is_negative(operand, row) {
                 i128::from(bits.cast_signed())
             } else {
                 i128::from(bits)
             }
         };
         let values = BooleanBuffer::collect_bool(len, |row| {
-            f(wide(lhs, l.at(row), row), wide(rhs, r.at(row), row))
+            f(widen(lhs, l.value(row), row), widen(rhs, r.value(row), row))
         });
-        let values = match union(&l, &r) {
+        let values = match combined_nulls(&l, &r) {
             Some(nulls) => &values & nulls.inner(),
             None => values,
         };
@@ -302,19 +302,19 @@ fn unsigned_op(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option
         BinaryOp::BitAnd => Column::Unsigned(arithmetic(&l, &r, len, |a, b| a & b)),
         BinaryOp::BitOr => Column::Unsigned(arithmetic(&l, &r, len, |a, b| a | b)),
         BinaryOp::BitXor => Column::Unsigned(arithmetic(&l, &r, len, |a, b| a ^ b)),
-        BinaryOp::Eq => ordered(|a, b| a == b),
-        BinaryOp::NotEq => ordered(|a, b| a != b),
-        BinaryOp::Lt => ordered(|a, b| a < b),
-        BinaryOp::LtEq => ordered(|a, b| a <= b),
-        BinaryOp::Gt => ordered(|a, b| a > b),
-        BinaryOp::GtEq => ordered(|a, b| a >= b),
+        BinaryOp::Eq => compare_with(|a, b| a == b),
+        BinaryOp::NotEq => compare_with(|a, b| a != b),
+        BinaryOp::Lt => compare_with(|a, b| a < b),
+        BinaryOp::LtEq => compare_with(|a, b| a <= b),
+        BinaryOp::Gt => compare_with(|a, b| a > b),
+        BinaryOp::GtEq => compare_with(|a, b| a >= b),
         _ => return None,
     };
     Some(column)
 }
 
 /// The booleans of one side: the rows that are true, and the rows that are not null.
-fn booleans_of(operand: &Operand, len: usize) -> (BooleanBuffer, BooleanBuffer) {
+fn boolean_masks(operand: &Operand, len: usize) -> (BooleanBuffer, BooleanBuffer) {
     let none = || BooleanBuffer::new_unset(len);
     let all = || BooleanBuffer::new_set(len);
     match operand {
@@ -330,8 +330,8 @@ fn booleans_of(operand: &Operand, len: usize) -> (BooleanBuffer, BooleanBuffer) 
 
 /// Applies `op` to booleans. A null counts as false if the other side has a value. `=` and `!=` are both false for a
 /// null.
-fn booleans(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option<Column> {
-    let ((a, has_a), (b, has_b)) = (booleans_of(lhs, len), booleans_of(rhs, len));
+fn boolean_op(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option<Column> {
+    let ((a, has_a), (b, has_b)) = (boolean_masks(lhs, len), boolean_masks(rhs, len));
     let values = match op {
         BinaryOp::And | BinaryOp::BitAnd => &a & &b,
         BinaryOp::Or | BinaryOp::BitOr => &a | &b,
@@ -340,8 +340,8 @@ fn booleans(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option<Co
         BinaryOp::Eq => &!&(&a ^ &b) & &(&has_a & &has_b),
         _ => return None,
     };
-    let is_of_bits = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
-    let nulls = is_of_bits.then(|| NullBuffer::new(&has_a | &has_b));
+    let is_bitwise = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
+    let nulls = is_bitwise.then(|| NullBuffer::new(&has_a | &has_b));
     Some(Column::Boolean(BooleanArray::new(values, nulls)))
 }
 
@@ -352,13 +352,13 @@ fn string_op(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option<C
         BinaryOp::NotEq => false,
         _ => return None,
     };
-    let side = |operand: &Operand| -> Option<StringArray> {
+    let string_array = |operand: &Operand| -> Option<StringArray> {
         match operand {
             Operand::Column(Column::String(array)) => Some(array.clone()),
             _ => None,
         }
     };
-    let mask = match (side(lhs), side(rhs), lhs, rhs) {
+    let mask = match (string_array(lhs), string_array(rhs), lhs, rhs) {
         (Some(l), Some(r), _, _) => BooleanBuffer::collect_bool(len, |row| {
             l.is_valid(row) && r.is_valid(row) && (l.value(row) == r.value(row)) == equal
         }),
@@ -381,13 +381,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_null_is_false_beside_a_value_and_equal_to_nothing() {
+    fn boolean_ops_treat_null_as_false_and_never_equal() {
         let sides = [None, Some(false), Some(true)];
         let pairs = || sides.iter().flat_map(|a| sides.map(|b| (*a, b)));
         let column = |side: Vec<Option<bool>>| Operand::Column(Column::Boolean(side.into()));
         let lhs = column(pairs().map(|(a, _)| a).collect());
         let rhs = column(pairs().map(|(_, b)| b).collect());
-        let truth = |op: BinaryOp| match booleans(op, &lhs, &rhs, 9) {
+        let truth_table = |op: BinaryOp| match boolean_op(op, &lhs, &rhs, 9) {
             Some(Column::Boolean(array)) => {
                 let letter = |value| match value {
                     None => '-',
@@ -399,13 +399,13 @@ mod tests {
             _ => String::new(),
         };
         // The left side is null, false and true.
-        assert_eq!(truth(BinaryOp::And), "fffffffft");
-        assert_eq!(truth(BinaryOp::Or), "fftfftttt");
-        assert_eq!(truth(BinaryOp::BitAnd), "-ffffffft");
-        assert_eq!(truth(BinaryOp::BitOr), "-ftfftttt");
-        assert_eq!(truth(BinaryOp::BitXor), "-ftfftttf");
-        assert_eq!(truth(BinaryOp::Eq), "fffftffft");
-        assert_eq!(truth(BinaryOp::NotEq), "ffffftftf");
-        assert_eq!(truth(BinaryOp::Lt), "");
+        assert_eq!(truth_table(BinaryOp::And), "fffffffft");
+        assert_eq!(truth_table(BinaryOp::Or), "fftfftttt");
+        assert_eq!(truth_table(BinaryOp::BitAnd), "-ffffffft");
+        assert_eq!(truth_table(BinaryOp::BitOr), "-ftfftttt");
+        assert_eq!(truth_table(BinaryOp::BitXor), "-ftfftttf");
+        assert_eq!(truth_table(BinaryOp::Eq), "fffftffft");
+        assert_eq!(truth_table(BinaryOp::NotEq), "ffffftftf");
+        assert_eq!(truth_table(BinaryOp::Lt), "");
     }
 }

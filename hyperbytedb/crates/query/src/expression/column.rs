@@ -82,14 +82,14 @@ impl Column {
             Column::Unsigned(a) => Arc::new(a.clone()),
             Column::String(a) => Arc::new(a.clone()),
             Column::Boolean(a) => Arc::new(a.clone()),
-            Column::Mixed(_) => self.unmixed().to_array(),
+            Column::Mixed(_) => self.without_fill_numbers().to_array(),
             Column::Null(len) => new_null_array(&ArrowType::Null, *len),
         }
     }
 
     /// Replaces every null in a column of strings or booleans by `number`.
     #[must_use]
-    pub fn mixed_with(&self, number: &Value) -> Column {
+    pub fn fill_nulls_mixed(&self, number: &Value) -> Column {
         let value = |row| match self.value(row) {
             Value::Null => number.clone(),
             value => value,
@@ -97,16 +97,16 @@ impl Column {
         Column::Mixed((0..self.len()).map(value).collect())
     }
 
-    /// Removes the numbers that [`Column::mixed_with`] inserted.
+    /// Removes the numbers that [`Column::fill_nulls_mixed`] inserted.
     #[must_use]
-    pub fn unmixed(&self) -> Column {
+    pub fn without_fill_numbers(&self) -> Column {
         let Column::Mixed(values) = self else {
             return self.clone();
         };
-        let own = |v: &&Value| matches!(v, Value::String(_) | Value::Boolean(_));
+        let is_original = |v: &&Value| matches!(v, Value::String(_) | Value::Boolean(_));
         let mut out = ColumnBuilder::new(None);
         for value in values.iter() {
-            out.push(Some(value).filter(own).unwrap_or(&Value::Null));
+            out.push(Some(value).filter(is_original).unwrap_or(&Value::Null));
         }
         out.finish()
     }
@@ -136,7 +136,7 @@ impl Column {
                 Column::String(StringArray::from_iter_values(std::iter::repeat_n(v, len)))
             }
             Value::Boolean(v) => Column::Boolean(BooleanArray::from(vec![*v; len])),
-            Value::Texts(_) => Column::Mixed(vec![value.clone(); len].into()),
+            Value::StringList(_) => Column::Mixed(vec![value.clone(); len].into()),
         }
     }
 
@@ -170,7 +170,7 @@ impl Column {
             Column::Unsigned(_) => Some(DataType::Unsigned),
             Column::String(_) => Some(DataType::String),
             Column::Boolean(_) => Some(DataType::Boolean),
-            Column::Mixed(_) => self.unmixed().data_type(),
+            Column::Mixed(_) => self.without_fill_numbers().data_type(),
             Column::Null(_) => None,
         }
     }
@@ -223,8 +223,8 @@ impl Column {
             return Ok(Column::Null(indices.len()));
         }
         if let Column::Mixed(values) = self {
-            let place = |row| usize::try_from(row).unwrap_or(usize::MAX);
-            let value = |row: Option<u64>| row.and_then(|row| values.get(place(row)).cloned());
+            let to_index = |row| usize::try_from(row).unwrap_or(usize::MAX);
+            let value = |row: Option<u64>| row.and_then(|row| values.get(to_index(row)).cloned());
             let taken = indices.iter().map(|row| value(row).unwrap_or(Value::Null));
             return Ok(Column::Mixed(taken.collect()));
         }
@@ -241,16 +241,16 @@ impl Column {
             return Ok(Column::Null(mask.true_count()));
         }
         if let Column::Mixed(values) = self {
-            let kept = values
+            let selected = values
                 .iter()
                 .zip(mask)
                 .filter(|(_, keep)| *keep == Some(true));
             return Ok(Column::Mixed(
-                kept.map(|(value, _)| value.clone()).collect(),
+                selected.map(|(value, _)| value.clone()).collect(),
             ));
         }
-        let kept = filter(&*self.to_array(), mask).map_err(|e| arrow_error(&e))?;
-        Column::from_array(&kept)
+        let filtered = filter(&*self.to_array(), mask).map_err(|e| arrow_error(&e))?;
+        Column::from_array(&filtered)
     }
 
     /// Concatenates columns. Untyped nulls take the type of the others.
@@ -262,11 +262,11 @@ impl Column {
         if let [only] = columns {
             return Ok(only.clone());
         }
-        let is_other = |column: &Column| {
-            let own = column.data_type();
-            matches!(column, Column::Mixed(_)) || own.is_some() && own != data_type
+        let has_other_type = |column: &Column| {
+            let column_type = column.data_type();
+            matches!(column, Column::Mixed(_)) || column_type.is_some() && column_type != data_type
         };
-        if columns.iter().any(is_other) {
+        if columns.iter().any(has_other_type) {
             let rows = |column: &Column| (0..column.len()).map(|row| column.value(row)).collect();
             let values: Vec<Vec<Value>> = columns.iter().map(rows).collect();
             return Ok(Column::Mixed(values.concat().into()));
@@ -291,24 +291,24 @@ impl Column {
 
     /// Returns true if [`Column::cast`] yields values for this type.
     #[must_use]
-    pub fn can_become(&self, to: DataType) -> bool {
+    pub fn can_cast_to(&self, to: DataType) -> bool {
         let is_number = |t| matches!(t, DataType::Float | DataType::Integer | DataType::Unsigned);
-        self.data_type().is_none_or(|own| match to {
+        self.data_type().is_none_or(|from| match to {
             DataType::AnyField => true,
-            DataType::Tag => own == DataType::String,
-            to => own == to || is_number(own) && is_number(to),
+            DataType::Tag => from == DataType::String,
+            to => from == to || is_number(from) && is_number(to),
         })
     }
 
     /// Converts the column to another type by the rules of [`Value::cast`].
     #[must_use]
     pub fn cast(&self, to: DataType) -> Column {
-        let same = match to {
+        let is_same_type = match to {
             DataType::Tag => self.data_type() == Some(DataType::String),
             DataType::AnyField => true,
             other => self.data_type() == Some(other),
         };
-        if same {
+        if is_same_type {
             return self.clone();
         }
         match (to, self) {
@@ -346,11 +346,11 @@ impl Column {
 /// types become nulls.
 #[derive(Debug)]
 pub struct ColumnBuilder {
-    inner: Inner,
+    inner: TypedBuilder,
 }
 
 #[derive(Debug)]
-enum Inner {
+enum TypedBuilder {
     Float(Float64Builder),
     Integer(Int64Builder),
     Unsigned(UInt64Builder),
@@ -363,22 +363,22 @@ impl ColumnBuilder {
     #[must_use]
     pub fn new(data_type: Option<DataType>) -> ColumnBuilder {
         let inner = match data_type {
-            Some(DataType::Float) => Inner::Float(Float64Builder::new()),
-            Some(DataType::Integer) => Inner::Integer(Int64Builder::new()),
-            Some(DataType::Unsigned) => Inner::Unsigned(UInt64Builder::new()),
-            Some(DataType::String | DataType::Tag) => Inner::String(StringBuilder::new()),
-            Some(DataType::Boolean) => Inner::Boolean(BooleanBuilder::new()),
-            Some(DataType::AnyField) | None => Inner::Unknown(0),
+            Some(DataType::Float) => TypedBuilder::Float(Float64Builder::new()),
+            Some(DataType::Integer) => TypedBuilder::Integer(Int64Builder::new()),
+            Some(DataType::Unsigned) => TypedBuilder::Unsigned(UInt64Builder::new()),
+            Some(DataType::String | DataType::Tag) => TypedBuilder::String(StringBuilder::new()),
+            Some(DataType::Boolean) => TypedBuilder::Boolean(BooleanBuilder::new()),
+            Some(DataType::AnyField) | None => TypedBuilder::Unknown(0),
         };
         ColumnBuilder { inner }
     }
 
-    fn settle(&mut self, value: &Value) {
-        let Inner::Unknown(nulls) = self.inner else {
+    fn infer_type(&mut self, value: &Value) {
+        let TypedBuilder::Unknown(nulls) = self.inner else {
             return;
         };
         let data_type = match value {
-            Value::Null | Value::Texts(_) => return,
+            Value::Null | Value::StringList(_) => return,
             Value::Float(_) => DataType::Float,
             Value::Integer(_) => DataType::Integer,
             Value::Unsigned(_) => DataType::Unsigned,
@@ -392,31 +392,31 @@ impl ColumnBuilder {
     }
 
     pub fn push(&mut self, value: &Value) {
-        self.settle(value);
+        self.infer_type(value);
         match (&mut self.inner, value) {
-            (Inner::Float(b), Value::Float(v)) => b.append_value(*v),
-            (Inner::Integer(b), Value::Integer(v)) => b.append_value(*v),
-            (Inner::Unsigned(b), Value::Unsigned(v)) => b.append_value(*v),
-            (Inner::String(b), Value::String(v)) => b.append_value(v),
-            (Inner::Boolean(b), Value::Boolean(v)) => b.append_value(*v),
-            (Inner::Float(b), _) => b.append_null(),
-            (Inner::Integer(b), _) => b.append_null(),
-            (Inner::Unsigned(b), _) => b.append_null(),
-            (Inner::String(b), _) => b.append_null(),
-            (Inner::Boolean(b), _) => b.append_null(),
-            (Inner::Unknown(nulls), _) => *nulls += 1,
+            (TypedBuilder::Float(b), Value::Float(v)) => b.append_value(*v),
+            (TypedBuilder::Integer(b), Value::Integer(v)) => b.append_value(*v),
+            (TypedBuilder::Unsigned(b), Value::Unsigned(v)) => b.append_value(*v),
+            (TypedBuilder::String(b), Value::String(v)) => b.append_value(v),
+            (TypedBuilder::Boolean(b), Value::Boolean(v)) => b.append_value(*v),
+            (TypedBuilder::Float(b), _) => b.append_null(),
+            (TypedBuilder::Integer(b), _) => b.append_null(),
+            (TypedBuilder::Unsigned(b), _) => b.append_null(),
+            (TypedBuilder::String(b), _) => b.append_null(),
+            (TypedBuilder::Boolean(b), _) => b.append_null(),
+            (TypedBuilder::Unknown(nulls), _) => *nulls += 1,
         }
     }
 
     #[must_use]
     pub fn finish(self) -> Column {
         match self.inner {
-            Inner::Float(mut b) => Column::Float(b.finish()),
-            Inner::Integer(mut b) => Column::Integer(b.finish()),
-            Inner::Unsigned(mut b) => Column::Unsigned(b.finish()),
-            Inner::String(mut b) => Column::String(b.finish()),
-            Inner::Boolean(mut b) => Column::Boolean(b.finish()),
-            Inner::Unknown(nulls) => Column::Null(nulls),
+            TypedBuilder::Float(mut b) => Column::Float(b.finish()),
+            TypedBuilder::Integer(mut b) => Column::Integer(b.finish()),
+            TypedBuilder::Unsigned(mut b) => Column::Unsigned(b.finish()),
+            TypedBuilder::String(mut b) => Column::String(b.finish()),
+            TypedBuilder::Boolean(mut b) => Column::Boolean(b.finish()),
+            TypedBuilder::Unknown(nulls) => Column::Null(nulls),
         }
     }
 }

@@ -32,7 +32,7 @@ pub enum MathFunction {
 impl MathFunction {
     /// Looks up a function by name.
     #[must_use]
-    pub fn named(name: &str) -> Option<MathFunction> {
+    pub fn from_name(name: &str) -> Option<MathFunction> {
         Some(match name {
             "abs" => MathFunction::Abs,
             "sin" => MathFunction::Sin,
@@ -72,19 +72,19 @@ impl MathFunction {
             None => Column::Null(len),
         };
         if self.keeps_type() {
-            return Operand::Column(self.keep_type(&first, len));
+            return Operand::Column(self.apply_keeping_type(&first, len));
         }
         let column = match args.get(1) {
-            None => unary_float(&first, |x| self.of_one(x)),
+            None => unary_float(&first, |x| self.apply_unary(x)),
             Some(second) => {
                 let second = second.clone().into_column(len);
-                binary_float(&first, &second, |x, y| self.of_two(x, y))
+                binary_float(&first, &second, |x, y| self.apply_binary(x, y))
             }
         };
         Operand::Column(column)
     }
 
-    fn keep_type(self, column: &Column, len: usize) -> Column {
+    fn apply_keeping_type(self, column: &Column, len: usize) -> Column {
         match column {
             Column::Float(_) => unary_float(column, |x| match self {
                 MathFunction::Abs => x.abs(),
@@ -100,7 +100,7 @@ impl MathFunction {
         }
     }
 
-    fn of_one(self, x: f64) -> f64 {
+    fn apply_unary(self, x: f64) -> f64 {
         match self {
             MathFunction::Sin => x.sin(),
             MathFunction::Cos => x.cos(),
@@ -117,7 +117,7 @@ impl MathFunction {
         }
     }
 
-    fn of_two(self, x: f64, y: f64) -> f64 {
+    fn apply_binary(self, x: f64, y: f64) -> f64 {
         match self {
             MathFunction::Atan2 => x.atan2(y),
             MathFunction::Log => x.ln() / y.ln(),

@@ -15,12 +15,12 @@ const COMPILED_BYTES_MAX: usize = 8 << 20;
 
 /// The number of cached patterns. Dashboards send the same patterns again and again, and compiling one takes longer
 /// than a small query.
-const KEPT_MAX: NonZeroUsize = NonZeroUsize::new(64).unwrap();
+const MAX_CACHED_PATTERNS: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 /// The maximum size of a cached pattern and of the cache that each search with it fills, in bytes.
-const KEPT_BYTES_MAX: usize = 256 << 10;
+const MAX_CACHED_PATTERN_BYTES: usize = 256 << 10;
 
-static KEPT: LazyLock<Mutex<LruCache<String, Regex>>> =
-    LazyLock::new(|| Mutex::new(LruCache::new(KEPT_MAX)));
+static PATTERN_CACHE: LazyLock<Mutex<LruCache<String, Regex>>> =
+    LazyLock::new(|| Mutex::new(LruCache::new(MAX_CACHED_PATTERNS)));
 
 /// Compiles a pattern in Go's syntax.
 ///
@@ -29,16 +29,16 @@ static KEPT: LazyLock<Mutex<LruCache<String, Regex>>> =
 /// # Errors
 /// [`QueryError::Invalid`] when the pattern is invalid or too large.
 pub fn compile(pattern: &str) -> Result<Regex, QueryError> {
-    if let Some(regex) = KEPT.lock().get(pattern) {
+    if let Some(regex) = PATTERN_CACHE.lock().get(pattern) {
         return Ok(regex.clone());
     }
     let translated = translate(pattern);
     let small = RegexBuilder::new(&translated)
-        .size_limit(KEPT_BYTES_MAX)
-        .dfa_size_limit(KEPT_BYTES_MAX)
+        .size_limit(MAX_CACHED_PATTERN_BYTES)
+        .dfa_size_limit(MAX_CACHED_PATTERN_BYTES)
         .build();
     if let Ok(regex) = small {
-        KEPT.lock().put(pattern.to_string(), regex.clone());
+        PATTERN_CACHE.lock().put(pattern.to_string(), regex.clone());
         return Ok(regex);
     }
     RegexBuilder::new(&translated)
@@ -147,14 +147,14 @@ mod tests {
     }
 
     #[test]
-    fn quoted_text_stands_for_itself() {
+    fn quoted_text_matches_literally() {
         assert!(matches(r"^\Qa.b\E$", "a.b"));
         assert!(!matches(r"^\Qa.b\E$", "axb"));
         assert!(matches(r"^\/var\/log$", "/var/log"));
     }
 
     #[test]
-    fn broken_patterns_are_errors() {
+    fn invalid_pattern_is_rejected() {
         assert!(compile("(").is_err());
     }
 }

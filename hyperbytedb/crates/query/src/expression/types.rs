@@ -1,7 +1,7 @@
 //! The types of expressions, and the errors for incompatible ones.
 
 use influxql::ast::{BinaryOp, DataType, Expr};
-use influxql::deeper;
+use influxql::ensure_stack;
 use points::FieldType;
 
 use super::binary::is_comparison;
@@ -21,29 +21,29 @@ pub fn column_type(field_type: FieldType) -> DataType {
 }
 
 /// The type of an expression; `None` if it is unknown, such as for a reference to a missing field.
-pub type Typed = Result<Option<DataType>, QueryError>;
+pub type TypeResult = Result<Option<DataType>, QueryError>;
 
-/// The type of an expression; `of_ref` returns the types of its references.
+/// The type of an expression; `reference_type` returns the types of its references.
 pub fn expression_type(
     expr: &Expr,
-    of_ref: &dyn Fn(&str, Option<DataType>) -> Option<DataType>,
-) -> Typed {
+    reference_type: &dyn Fn(&str, Option<DataType>) -> Option<DataType>,
+) -> TypeResult {
     match expr {
-        Expr::VarRef { name, cast } => Ok(of_ref(name, *cast)),
+        Expr::VarRef { name, cast } => Ok(reference_type(name, *cast)),
         Expr::Call { name, args } => {
             let args = args
                 .iter()
-                .map(|arg| deeper(|| expression_type(arg, of_ref)))
+                .map(|arg| ensure_stack(|| expression_type(arg, reference_type)))
                 .collect::<Result<Vec<_>, _>>()?;
             call_type(name, &args)
         }
-        Expr::Distinct(name) => Ok(of_ref(name, None)),
+        Expr::Distinct(name) => Ok(reference_type(name, None)),
         Expr::Binary { op, lhs, rhs } => {
-            let left = deeper(|| expression_type(lhs, of_ref))?;
-            let right = deeper(|| expression_type(rhs, of_ref))?;
+            let left = ensure_stack(|| expression_type(lhs, reference_type))?;
+            let right = ensure_stack(|| expression_type(rhs, reference_type))?;
             binary_type(expr, *op, (lhs, left), (rhs, right))
         }
-        Expr::Paren(inner) => deeper(|| expression_type(inner, of_ref)),
+        Expr::Paren(inner) => ensure_stack(|| expression_type(inner, reference_type)),
         Expr::Number(_) => Ok(Some(DataType::Float)),
         Expr::Integer(_) => Ok(Some(DataType::Integer)),
         Expr::Unsigned(_) => Ok(Some(DataType::Unsigned)),
@@ -72,8 +72,8 @@ pub fn type_name(data_type: Option<DataType>) -> &'static str {
 }
 
 /// The type of a function's result.
-pub fn call_type(name: &str, args: &[Option<DataType>]) -> Typed {
-    if let Some(function) = MathFunction::named(name) {
+pub fn call_type(name: &str, args: &[Option<DataType>]) -> TypeResult {
+    if let Some(function) = MathFunction::from_name(name) {
         return math_type(function, name, args);
     }
     let first = args.first().copied().flatten();
@@ -100,27 +100,27 @@ pub fn call_type(name: &str, args: &[Option<DataType>]) -> Typed {
     })
 }
 
-fn math_type(function: MathFunction, name: &str, args: &[Option<DataType>]) -> Typed {
-    let number = |data_type: Option<DataType>| {
+fn math_type(function: MathFunction, name: &str, args: &[Option<DataType>]) -> TypeResult {
+    let is_numeric = |data_type: Option<DataType>| {
         matches!(
             data_type,
             Some(DataType::Float | DataType::Integer | DataType::Unsigned) | None
         )
     };
-    let argument = |place: &str, data_type: Option<DataType>| {
+    let argument_error = |ordinal: &str, data_type: Option<DataType>| {
         Err(QueryError::Invalid(format!(
-            "invalid argument type for the {place} argument in {name}(): {}",
+            "invalid argument type for the {ordinal} argument in {name}(): {}",
             type_name(data_type)
         )))
     };
     let first = args.first().copied().flatten();
-    if !number(first) {
-        return argument("first", first);
+    if !is_numeric(first) {
+        return argument_error("first", first);
     }
     if matches!(function, MathFunction::Atan2 | MathFunction::Pow) {
         let second = args.get(1).copied().flatten();
-        if !number(second) {
-            return argument("second", second);
+        if !is_numeric(second) {
+            return argument_error("second", second);
         }
     }
     if function.keeps_type() {
@@ -149,7 +149,7 @@ pub fn binary_type(
     op: BinaryOp,
     (lhs, left): (&Expr, Option<DataType>),
     (rhs, right): (&Expr, Option<DataType>),
-) -> Typed {
+) -> TypeResult {
     use DataType::{Integer, Unsigned};
     let mismatch =
         |reason: String| Err(QueryError::Invalid(format!("type error: {expr}: {reason}")));
@@ -174,7 +174,7 @@ pub fn binary_type(
     let (Some(left), Some(right)) = (left, right) else {
         return Ok(left.or(right));
     };
-    match combined(op, left, right) {
+    match result_type(op, left, right) {
         Some(result) => Ok(Some(result)),
         None => mismatch(format!(
             "incompatible types: {} and {}",
@@ -184,10 +184,10 @@ pub fn binary_type(
     }
 }
 
-fn combined(op: BinaryOp, left: DataType, right: DataType) -> Option<DataType> {
+fn result_type(op: BinaryOp, left: DataType, right: DataType) -> Option<DataType> {
     use DataType::{Boolean, Float, Integer, String, Unsigned};
-    let bits = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
-    let arithmetic = matches!(
+    let is_bitwise = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
+    let is_arithmetic = matches!(
         op,
         BinaryOp::Add | BinaryOp::Sub | BinaryOp::Mul | BinaryOp::Div | BinaryOp::Mod
     );
@@ -195,12 +195,14 @@ fn combined(op: BinaryOp, left: DataType, right: DataType) -> Option<DataType> {
         return Some(Boolean);
     }
     match (left, right) {
-        (Boolean, Boolean) if bits || matches!(op, BinaryOp::And | BinaryOp::Or) => Some(Boolean),
-        (Float, Float | Integer | Unsigned) | (Integer | Unsigned, Float) if arithmetic => {
+        (Boolean, Boolean) if is_bitwise || matches!(op, BinaryOp::And | BinaryOp::Or) => {
+            Some(Boolean)
+        }
+        (Float, Float | Integer | Unsigned) | (Integer | Unsigned, Float) if is_arithmetic => {
             Some(Float)
         }
-        (Integer, Integer) if arithmetic || bits => Some(Integer),
-        (Unsigned, Integer | Unsigned) | (Integer, Unsigned) if arithmetic || bits => {
+        (Integer, Integer) if is_arithmetic || is_bitwise => Some(Integer),
+        (Unsigned, Integer | Unsigned) | (Integer, Unsigned) if is_arithmetic || is_bitwise => {
             Some(Unsigned)
         }
         (String, String) if matches!(op, BinaryOp::EqRegex | BinaryOp::NotEqRegex) => Some(Boolean),

@@ -12,7 +12,7 @@ pub enum Value {
     String(String),
     Boolean(bool),
     /// A list of strings.
-    Texts(Vec<String>),
+    StringList(Vec<String>),
 }
 
 impl Value {
@@ -41,7 +41,7 @@ impl Value {
     pub fn bytes(&self) -> usize {
         match self {
             Value::String(text) => size_of::<Value>() + text.len(),
-            Value::Texts(texts) => {
+            Value::StringList(texts) => {
                 size_of::<Value>() + texts.iter().map(|text| text.len() + 24).sum::<usize>()
             }
             _ => size_of::<Value>(),

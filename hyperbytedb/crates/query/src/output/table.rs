@@ -30,7 +30,7 @@ impl TableBuilder {
 
     /// Adds a tag to the series.
     #[must_use]
-    pub fn tagged(mut self, key: &str, value: &str) -> Self {
+    pub fn with_tag(mut self, key: &str, value: &str) -> Self {
         self.key.tags.push((key.to_string(), value.to_string()));
         self
     }
@@ -54,11 +54,11 @@ impl TableBuilder {
         } else {
             self.columns.len()
         };
-        let column = |place: usize| {
-            let cells = self.cells.iter().map(|row| row.get(place));
+        let column = |index: usize| {
+            let cells = self.cells.iter().map(|row| row.get(index));
             if cells
                 .clone()
-                .any(|cell| matches!(cell, Some(Value::Texts(_))))
+                .any(|cell| matches!(cell, Some(Value::StringList(_))))
             {
                 return Column::Mixed(
                     cells
@@ -96,16 +96,20 @@ mod tests {
     use super::*;
     use crate::encode::json::JsonEncoder;
     use crate::encode::msgpack::MsgpackEncoder;
-    use crate::encode::{Encode, Options};
+    use crate::encode::{Encode, EncodeOptions};
 
-    fn encoded(mut encoder: impl Encode, tables: Vec<TableBuilder>, whole: bool) -> Vec<u8> {
+    fn encode_tables(
+        mut encoder: impl Encode,
+        tables: Vec<TableBuilder>,
+        single_document: bool,
+    ) -> Vec<u8> {
         let mut out = Vec::new();
         encoder.begin_statement(0, None, &[], &mut out);
-        if whole {
-            encoder.keep_whole();
+        if single_document {
+            encoder.disable_chunking();
         }
         for table in tables {
-            encoder.chunk(&table.finish(), &mut out);
+            encoder.write_chunk(&table.finish(), &mut out);
         }
         encoder.end_statement(None, &mut out);
         encoder.finish(&mut out);
@@ -120,17 +124,17 @@ mod tests {
         table
     }
 
-    fn chunked() -> Options {
-        Options {
+    fn chunked() -> EncodeOptions {
+        EncodeOptions {
             chunk_rows: Some(1),
-            ..Options::default()
+            ..EncodeOptions::default()
         }
     }
 
     #[test]
-    fn a_table_without_rows_shows_its_columns() {
-        let json = encoded(
-            JsonEncoder::new(Options::default()),
+    fn empty_table_still_has_columns() {
+        let json = encode_tables(
+            JsonEncoder::new(EncodeOptions::default()),
             vec![table("", 0)],
             true,
         );
@@ -141,10 +145,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_whole_is_one_document() {
+    fn disabled_chunking_writes_single_document() {
         let tables = || vec![table("m", 2), table("n", 0), table("o", 1)];
-        let documents = |whole: bool| {
-            let json = encoded(JsonEncoder::new(chunked()), tables(), whole);
+        let documents = |single_document: bool| {
+            let json = encode_tables(JsonEncoder::new(chunked()), tables(), single_document);
             String::from_utf8(json).unwrap()
         };
         assert_eq!(
@@ -158,14 +162,18 @@ mod tests {
     }
 
     #[test]
-    fn msgpack_marks_only_series_that_go_on() {
-        let partial = |whole: bool| {
-            let bytes = encoded(MsgpackEncoder::new(chunked()), vec![table("m", 3)], whole);
+    fn msgpack_marks_only_continued_series_partial() {
+        let count_partial = |single_document: bool| {
+            let bytes = encode_tables(
+                MsgpackEncoder::new(chunked()),
+                vec![table("m", 3)],
+                single_document,
+            );
             let marks = bytes.windows(9).filter(|part| part == b"\xa7partial\xc3");
             marks.count()
         };
         // The first two of three documents are partial, which marks both their series and their result.
-        assert_eq!(partial(false), 4);
-        assert_eq!(partial(true), 0);
+        assert_eq!(count_partial(false), 4);
+        assert_eq!(count_partial(true), 0);
     }
 }

@@ -1,7 +1,7 @@
 //! Expands `*` and `/…/` in select lists and in `GROUP BY`.
 
 use influxql::ast::{DataType, Expr, Field, SelectStatement, WildcardKind};
-use influxql::deeper;
+use influxql::ensure_stack;
 
 use super::types::SourceColumns;
 use crate::error::QueryError;
@@ -15,20 +15,28 @@ pub(super) fn expand(
     select: &mut SelectStatement,
     schema: &SourceColumns,
 ) -> Result<(), QueryError> {
-    let is_wild = |expr: &Expr| matches!(expr, Expr::Wildcard(_) | Expr::Regex(_));
-    let wild_dimensions = select.dimensions.iter().any(is_wild);
-    if select.fields.iter().any(|field| field.expr.any(is_wild)) {
-        let columns = columns(select, schema, wild_dimensions);
+    let is_wildcard = |expr: &Expr| matches!(expr, Expr::Wildcard(_) | Expr::Regex(_));
+    let has_wildcard_dimension = select.dimensions.iter().any(is_wildcard);
+    if select
+        .fields
+        .iter()
+        .any(|field| field.expr.any(is_wildcard))
+    {
+        let columns = wildcard_columns(select, schema, has_wildcard_dimension);
         let mut fields = Vec::new();
         for field in &select.fields {
             expand_field(field, &columns, &mut fields)?;
         }
         select.fields = fields;
     }
-    for field in select.fields.iter_mut().filter(|field| field.keeps_names) {
-        field.alias = first_name(&field.expr);
+    for field in select
+        .fields
+        .iter_mut()
+        .filter(|field| field.keep_field_names)
+    {
+        field.alias = first_field_name(&field.expr);
     }
-    if wild_dimensions {
+    if has_wildcard_dimension {
         let mut dimensions = Vec::new();
         for dimension in &select.dimensions {
             let pattern = match dimension {
@@ -54,7 +62,7 @@ pub(super) fn expand(
 }
 
 /// The name of the first field in an expression.
-fn first_name(expr: &Expr) -> Option<String> {
+fn first_field_name(expr: &Expr) -> Option<String> {
     let mut first = None;
     expr.walk(&mut |part| {
         if let Expr::VarRef { name, .. } | Expr::Distinct(name) = part {
@@ -65,10 +73,10 @@ fn first_name(expr: &Expr) -> Option<String> {
 }
 
 /// The columns that `*` stands for: all fields, and all tags that are not grouped by.
-fn columns(
+fn wildcard_columns(
     select: &SelectStatement,
     schema: &SourceColumns,
-    wild_dimensions: bool,
+    has_wildcard_dimension: bool,
 ) -> Vec<(String, DataType)> {
     if schema.fields.is_empty() {
         // A statement that selects only tags returns nothing.
@@ -79,14 +87,14 @@ fn columns(
         .iter()
         .map(|(name, data_type)| (name.clone(), *data_type))
         .collect();
-    if !wild_dimensions {
-        let grouped = |tag: &str| {
+    if !has_wildcard_dimension {
+        let is_grouped = |tag: &str| {
             select
                 .dimensions
                 .iter()
                 .any(|d| matches!(d, Expr::VarRef { name, .. } if name == tag))
         };
-        let tags = schema.tags.iter().filter(|tag| !grouped(tag));
+        let tags = schema.tags.iter().filter(|tag| !is_grouped(tag));
         columns.extend(tags.map(|tag| (tag.clone(), DataType::Tag)));
     }
     columns.sort();
@@ -105,24 +113,24 @@ fn expand_field(
     columns: &[(String, DataType)],
     out: &mut Vec<Field>,
 ) -> Result<(), QueryError> {
-    let plain = |(name, data_type): &(String, DataType)| Field {
+    let to_field = |(name, data_type): &(String, DataType)| Field {
         expr: reference(name, *data_type),
         alias: None,
-        keeps_names: false,
+        keep_field_names: false,
     };
     match &field.expr {
         Expr::Wildcard(kind) => {
-            let wanted = columns.iter().filter(|(_, data_type)| match kind {
+            let matching = columns.iter().filter(|(_, data_type)| match kind {
                 WildcardKind::Any => true,
                 WildcardKind::Tag => *data_type == DataType::Tag,
                 WildcardKind::Field => *data_type != DataType::Tag,
             });
-            out.extend(wanted.map(plain));
+            out.extend(matching.map(to_field));
         }
         Expr::Regex(pattern) => {
             let pattern = compile_regex(pattern)?;
-            let wanted = columns.iter().filter(|(name, _)| pattern.is_match(name));
-            out.extend(wanted.map(plain));
+            let matching = columns.iter().filter(|(name, _)| pattern.is_match(name));
+            out.extend(matching.map(to_field));
         }
         Expr::Call { .. } => expand_call(field, columns, out)?,
         Expr::Binary { .. } => {
@@ -152,7 +160,7 @@ fn expand_call(
     columns: &[(String, DataType)],
     out: &mut Vec<Field>,
 ) -> Result<(), QueryError> {
-    let Some((function, argument)) = innermost(&field.expr) else {
+    let Some((function, argument)) = innermost_call(&field.expr) else {
         out.push(field.clone());
         return Ok(());
     };
@@ -171,39 +179,39 @@ fn expand_call(
     };
     for (name, data_type) in columns {
         let matches = pattern.as_ref().is_none_or(|p| p.is_match(name));
-        if matches && takes(function, *data_type) {
+        if matches && accepts_type(function, *data_type) {
             out.push(Field {
                 expr: with_argument(&field.expr, &reference(name, *data_type)),
-                alias: Some(match field.keeps_names {
+                alias: Some(match field.keep_field_names {
                     true => name.clone(),
                     false => format!("{}_{name}", field.name()),
                 }),
-                keeps_names: false,
+                keep_field_names: false,
             });
         }
     }
     Ok(())
 }
 
-fn takes(function: &str, data_type: DataType) -> bool {
-    let any = matches!(
+fn accepts_type(function: &str, data_type: DataType) -> bool {
+    let accepts_any_type = matches!(
         function,
         "count" | "first" | "last" | "distinct" | "elapsed" | "mode" | "sample" | "sum_hll"
     );
     match data_type {
         DataType::Float | DataType::Integer => true,
         DataType::Unsigned => !matches!(function, "holt_winters" | "holt_winters_with_fit"),
-        DataType::String => any,
-        DataType::Boolean => any || matches!(function, "min" | "max"),
+        DataType::String => accepts_any_type,
+        DataType::Boolean => accepts_any_type || matches!(function, "min" | "max"),
         DataType::Tag | DataType::AnyField => false,
     }
 }
 
 /// The innermost of nested calls and its first argument.
-fn innermost(expr: &Expr) -> Option<(&str, &Expr)> {
+fn innermost_call(expr: &Expr) -> Option<(&str, &Expr)> {
     match expr {
         Expr::Call { name, args } => match args.first()? {
-            inner @ Expr::Call { .. } => deeper(|| innermost(inner)),
+            inner @ Expr::Call { .. } => ensure_stack(|| innermost_call(inner)),
             argument => Some((name, argument)),
         },
         _ => None,
@@ -217,7 +225,7 @@ fn with_argument(expr: &Expr, argument: &Expr) -> Expr {
     };
     let mut args = args.clone();
     if let Some(first) = args.first_mut() {
-        *first = deeper(|| with_argument(first, argument));
+        *first = ensure_stack(|| with_argument(first, argument));
     }
     Expr::Call {
         name: name.clone(),

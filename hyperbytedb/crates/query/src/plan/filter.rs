@@ -1,7 +1,7 @@
 //! Specializes `WHERE` conditions for a table.
 
 use influxql::ast::{BinaryOp, DataType, Expr};
-use influxql::deeper;
+use influxql::ensure_stack;
 
 use crate::error::QueryError;
 use crate::expression::column_type;
@@ -10,7 +10,7 @@ use crate::schema::TableInfo;
 
 /// The remaining condition for a table.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Filter {
+pub enum TableFilter {
     All,
     Nothing,
     /// Every reference is either a field of the table, with its type as cast, or one of its tags, with a cast to tag.
@@ -22,73 +22,75 @@ pub enum Filter {
 ///
 /// # Errors
 /// [`QueryError::Invalid`] for invalid regular expressions.
-pub fn for_table(condition: Option<&Expr>, info: &TableInfo) -> Result<Filter, QueryError> {
+pub fn for_table(condition: Option<&Expr>, info: &TableInfo) -> Result<TableFilter, QueryError> {
     let Some(condition) = condition else {
-        return Ok(Filter::All);
+        return Ok(TableFilter::All);
     };
-    let Known { expr, kind } = simplify(condition, info)?;
+    let TypedExpr { expr, kind } = simplify(condition, info)?;
     Ok(match expr {
-        Expr::Boolean(true) => Filter::All,
-        Expr::Boolean(false) => Filter::Nothing,
-        expr if kind == Kind::Boolean || expr.any(|e| matches!(e, Expr::Binary { .. })) => {
-            Filter::Where(expr)
+        Expr::Boolean(true) => TableFilter::All,
+        Expr::Boolean(false) => TableFilter::Nothing,
+        expr if kind == OperandKind::Boolean || expr.any(|e| matches!(e, Expr::Binary { .. })) => {
+            TableFilter::Where(expr)
         }
-        _ => Filter::Nothing,
+        _ => TableFilter::Nothing,
     })
 }
 
 /// The kind of an operand; determines which comparisons are valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum OperandKind {
     Number,
     Text,
     Boolean,
     Pattern,
     /// A field that does not exist, or a mix of types.
-    Nothing,
+    Invalid,
 }
 
 /// An expression and its kind.
-struct Known {
+struct TypedExpr {
     expr: Expr,
-    kind: Kind,
+    kind: OperandKind,
 }
 
-impl Known {
-    fn boolean(expr: Expr) -> Known {
-        Known {
+impl TypedExpr {
+    fn boolean(expr: Expr) -> TypedExpr {
+        TypedExpr {
             expr,
-            kind: Kind::Boolean,
+            kind: OperandKind::Boolean,
         }
     }
 
-    fn leaf(expr: Expr) -> Known {
+    fn leaf(expr: Expr) -> TypedExpr {
         let kind = match &expr {
             Expr::VarRef { cast, .. } => match cast {
-                Some(DataType::Float | DataType::Integer | DataType::Unsigned) => Kind::Number,
-                Some(DataType::String | DataType::Tag) => Kind::Text,
-                Some(DataType::Boolean) => Kind::Boolean,
-                Some(DataType::AnyField) | None => Kind::Nothing,
+                Some(DataType::Float | DataType::Integer | DataType::Unsigned) => {
+                    OperandKind::Number
+                }
+                Some(DataType::String | DataType::Tag) => OperandKind::Text,
+                Some(DataType::Boolean) => OperandKind::Boolean,
+                Some(DataType::AnyField) | None => OperandKind::Invalid,
             },
             Expr::Number(_) | Expr::Integer(_) | Expr::Unsigned(_) | Expr::Duration(_) => {
-                Kind::Number
+                OperandKind::Number
             }
-            Expr::String(_) => Kind::Text,
-            Expr::Boolean(_) => Kind::Boolean,
-            Expr::Regex(_) => Kind::Pattern,
-            _ => Kind::Nothing,
+            Expr::String(_) => OperandKind::Text,
+            Expr::Boolean(_) => OperandKind::Boolean,
+            Expr::Regex(_) => OperandKind::Pattern,
+            _ => OperandKind::Invalid,
         };
-        Known { expr, kind }
+        TypedExpr { expr, kind }
     }
 }
 
 /// The kind of the result of an operator that does not compare.
-fn joined_kind(op: BinaryOp, sides: (Kind, Kind)) -> Kind {
-    let of_bits = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
+fn result_kind(op: BinaryOp, sides: (OperandKind, OperandKind)) -> OperandKind {
+    let is_bitwise = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
     match sides {
-        (Kind::Number, Kind::Number) => Kind::Number,
-        (Kind::Boolean, Kind::Boolean) if of_bits => Kind::Boolean,
-        _ => Kind::Nothing,
+        (OperandKind::Number, OperandKind::Number) => OperandKind::Number,
+        (OperandKind::Boolean, OperandKind::Boolean) if is_bitwise => OperandKind::Boolean,
+        _ => OperandKind::Invalid,
     }
 }
 
@@ -107,28 +109,34 @@ fn resolve(name: &str, cast: Option<DataType>, info: &TableInfo) -> Expr {
                 Expr::String(String::new())
             }
         }
-        Some(wanted) => {
-            let own = field.map(|(_, field_type)| column_type(*field_type));
-            let numeric = |t| matches!(t, DataType::Float | DataType::Integer | DataType::Unsigned);
-            match own {
-                Some(own) if own == wanted || (numeric(own) && numeric(wanted)) => {
-                    reference(Some(own))
+        Some(requested_type) => {
+            let stored_type = field.map(|(_, field_type)| column_type(*field_type));
+            let is_numeric =
+                |t| matches!(t, DataType::Float | DataType::Integer | DataType::Unsigned);
+            match stored_type {
+                Some(stored_type)
+                    if stored_type == requested_type
+                        || (is_numeric(stored_type) && is_numeric(requested_type)) =>
+                {
+                    reference(Some(stored_type))
                 }
-                Some(_) if info.has_also(name, wanted) => reference(Some(wanted)),
+                Some(_) if info.has_other_type(name, requested_type) => {
+                    reference(Some(requested_type))
+                }
                 _ => reference(None),
             }
         }
     }
 }
 
-fn simplify(expr: &Expr, info: &TableInfo) -> Result<Known, QueryError> {
+fn simplify(expr: &Expr, info: &TableInfo) -> Result<TypedExpr, QueryError> {
     Ok(match expr {
-        Expr::VarRef { name, cast } => Known::leaf(resolve(name, *cast, info)),
-        Expr::Paren(inner) => match deeper(|| simplify(inner, info))? {
-            Known {
+        Expr::VarRef { name, cast } => TypedExpr::leaf(resolve(name, *cast, info)),
+        Expr::Paren(inner) => match ensure_stack(|| simplify(inner, info))? {
+            TypedExpr {
                 expr: expr @ Expr::Binary { .. },
                 kind,
-            } => Known {
+            } => TypedExpr {
                 expr: Expr::Paren(Box::new(expr)),
                 kind,
             },
@@ -137,11 +145,15 @@ fn simplify(expr: &Expr, info: &TableInfo) -> Result<Known, QueryError> {
         Expr::Call { name, args } => {
             let args = args
                 .iter()
-                .map(|arg| deeper(|| simplify(arg, info)))
-                .collect::<Result<Vec<Known>, _>>()?;
-            let numbers = args.iter().all(|arg| arg.kind == Kind::Number);
-            Known {
-                kind: if numbers { Kind::Number } else { Kind::Nothing },
+                .map(|arg| ensure_stack(|| simplify(arg, info)))
+                .collect::<Result<Vec<TypedExpr>, _>>()?;
+            let numbers = args.iter().all(|arg| arg.kind == OperandKind::Number);
+            TypedExpr {
+                kind: if numbers {
+                    OperandKind::Number
+                } else {
+                    OperandKind::Invalid
+                },
                 expr: Expr::Call {
                     name: name.clone(),
                     args: args.into_iter().map(|arg| arg.expr).collect(),
@@ -149,18 +161,18 @@ fn simplify(expr: &Expr, info: &TableInfo) -> Result<Known, QueryError> {
             }
         }
         Expr::Binary { op, lhs, rhs } => {
-            let tags = is_tag(lhs) && is_tag(rhs);
-            let lhs = deeper(|| simplify(lhs, info))?;
-            let rhs = deeper(|| simplify(rhs, info))?;
+            let both_are_tags = is_tag(lhs) && is_tag(rhs);
+            let lhs = ensure_stack(|| simplify(lhs, info))?;
+            let rhs = ensure_stack(|| simplify(rhs, info))?;
             match op {
-                BinaryOp::Eq | BinaryOp::NotEq if tags => {
-                    Known::boolean(equal_tags(*op, lhs.expr, rhs.expr))
+                BinaryOp::Eq | BinaryOp::NotEq if both_are_tags => {
+                    TypedExpr::boolean(equal_tags(*op, lhs.expr, rhs.expr))
                 }
-                BinaryOp::And | BinaryOp::Or => connect(*op, lhs, rhs),
-                _ => compare(*op, lhs, rhs)?,
+                BinaryOp::And | BinaryOp::Or => simplify_logical(*op, lhs, rhs),
+                _ => simplify_binary(*op, lhs, rhs)?,
             }
         }
-        other => Known::leaf(other.clone()),
+        other => TypedExpr::leaf(other.clone()),
     })
 }
 
@@ -191,19 +203,19 @@ fn equal_tags(op: BinaryOp, lhs: Expr, rhs: Expr) -> Expr {
     } else {
         (BinaryOp::NotEq, BinaryOp::And)
     };
-    let there = binary(presence, &lhs, Expr::String(String::new()));
-    let both = binary(join, &binary(op, &lhs, rhs), there);
-    Expr::Paren(Box::new(both))
+    let presence_check = binary(presence, &lhs, Expr::String(String::new()));
+    let combined = binary(join, &binary(op, &lhs, rhs), presence_check);
+    Expr::Paren(Box::new(combined))
 }
 
-fn connect(op: BinaryOp, lhs: Known, rhs: Known) -> Known {
-    let decides = op == BinaryOp::Or;
+fn simplify_logical(op: BinaryOp, lhs: TypedExpr, rhs: TypedExpr) -> TypedExpr {
+    let short_circuit = op == BinaryOp::Or;
     match (&lhs.expr, &rhs.expr) {
-        (Expr::Boolean(v), _) if *v == decides => lhs,
-        (_, Expr::Boolean(v)) if *v == decides => rhs,
+        (Expr::Boolean(v), _) if *v == short_circuit => lhs,
+        (_, Expr::Boolean(v)) if *v == short_circuit => rhs,
         (Expr::Boolean(_), _) => rhs,
         (_, Expr::Boolean(_)) => lhs,
-        _ => Known::boolean(Expr::Binary {
+        _ => TypedExpr::boolean(Expr::Binary {
             op,
             lhs: Box::new(lhs.expr),
             rhs: Box::new(rhs.expr),
@@ -211,29 +223,31 @@ fn connect(op: BinaryOp, lhs: Known, rhs: Known) -> Known {
     }
 }
 
-fn compare(op: BinaryOp, lhs: Known, rhs: Known) -> Result<Known, QueryError> {
+fn simplify_binary(op: BinaryOp, lhs: TypedExpr, rhs: TypedExpr) -> Result<TypedExpr, QueryError> {
     let kinds = (lhs.kind, rhs.kind);
-    let possible = match op {
-        BinaryOp::EqRegex | BinaryOp::NotEqRegex => kinds == (Kind::Text, Kind::Pattern),
+    let is_valid = match op {
+        BinaryOp::EqRegex | BinaryOp::NotEqRegex => {
+            kinds == (OperandKind::Text, OperandKind::Pattern)
+        }
         BinaryOp::Eq | BinaryOp::NotEq => {
-            kinds.0 == kinds.1 && kinds.0 != Kind::Nothing && kinds.0 != Kind::Pattern
+            kinds.0 == kinds.1 && kinds.0 != OperandKind::Invalid && kinds.0 != OperandKind::Pattern
         }
         BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq => {
-            kinds == (Kind::Number, Kind::Number)
+            kinds == (OperandKind::Number, OperandKind::Number)
         }
         _ => true,
     };
-    if !possible {
-        return Ok(Known::boolean(Expr::Boolean(false)));
+    if !is_valid {
+        return Ok(TypedExpr::boolean(Expr::Boolean(false)));
     }
     if let Expr::Regex(pattern) = &rhs.expr {
         // Reports an invalid pattern here, so that readers need not.
         compile_regex(pattern)?;
     }
-    let joined = Known {
+    let combined = TypedExpr {
         kind: match op.is_condition() {
-            true => Kind::Boolean,
-            false => joined_kind(op, kinds),
+            true => OperandKind::Boolean,
+            false => result_kind(op, kinds),
         },
         expr: Expr::Binary {
             op,
@@ -242,33 +256,33 @@ fn compare(op: BinaryOp, lhs: Known, rhs: Known) -> Result<Known, QueryError> {
         },
     };
     let is_constant = |expr: &Expr| !expr.any(|part| matches!(part, Expr::VarRef { .. }));
-    if joined.kind == Kind::Boolean && is_constant(&joined.expr) {
-        let constant = Expression::condition(&joined.expr, &mut |_, _| None)?;
+    if combined.kind == OperandKind::Boolean && is_constant(&combined.expr) {
+        let constant = Expression::condition(&combined.expr, &mut |_, _| None)?;
         let value = constant.evaluate_mask(&[], 1).value(0);
-        return Ok(Known::boolean(Expr::Boolean(value)));
+        return Ok(TypedExpr::boolean(Expr::Boolean(value)));
     }
-    Ok(joined)
+    Ok(combined)
 }
 
 /// The part of a table's condition that restricts tags alone. Every row that matches the condition also matches this
 /// part. `None` if the condition does not restrict tags.
 #[must_use]
-pub fn of_tags(condition: &Expr) -> Option<Expr> {
+pub fn tag_condition(condition: &Expr) -> Option<Expr> {
     let is_field =
         |expr: &Expr| matches!(expr, Expr::VarRef { cast, .. } if *cast != Some(DataType::Tag));
     match condition {
-        Expr::Paren(inner) => deeper(|| of_tags(inner)),
+        Expr::Paren(inner) => ensure_stack(|| tag_condition(inner)),
         Expr::Binary {
             op: op @ (BinaryOp::And | BinaryOp::Or),
             lhs,
             rhs,
-        } => match deeper(|| (of_tags(lhs), of_tags(rhs))) {
+        } => match ensure_stack(|| (tag_condition(lhs), tag_condition(rhs))) {
             (Some(lhs), Some(rhs)) => Some(Expr::Paren(Box::new(Expr::Binary {
                 op: *op,
                 lhs: Box::new(lhs),
                 rhs: Box::new(rhs),
             }))),
-            (Some(one), None) | (None, Some(one)) if *op == BinaryOp::And => Some(one),
+            (Some(side), None) | (None, Some(side)) if *op == BinaryOp::And => Some(side),
             _ => None,
         },
         other if other.any(is_field) => None,

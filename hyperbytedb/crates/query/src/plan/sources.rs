@@ -2,7 +2,7 @@
 
 use influxql::ast::{Measurement, MeasurementName, Source as AstSource};
 
-use super::{Planner, Source, Table};
+use super::{PlanSource, Planner, SourceTable};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::expression::compile_regex;
@@ -11,17 +11,22 @@ use crate::schema::{SchemaView, TableInfo};
 use crate::shard::WEEK_NS;
 
 impl Planner<'_> {
-    pub(super) fn sources(&self, sources: &[AstSource]) -> Result<Vec<Source>, QueryError> {
+    pub(super) fn resolve_sources(
+        &self,
+        resolve_sources: &[AstSource],
+    ) -> Result<Vec<PlanSource>, QueryError> {
         let mut out = Vec::new();
-        for source in sources {
+        for source in resolve_sources {
             match source {
                 AstSource::Subquery(inner) => {
-                    out.push(Source::Subquery(Box::new(self.select(inner, false)?)));
+                    out.push(PlanSource::Subquery(Box::new(
+                        self.plan_select(inner, false)?,
+                    )));
                 }
                 AstSource::Measurement(measurement) => {
-                    for name in tables(measurement, self.schema, self.context)? {
-                        if let Some(table) = self.table(name) {
-                            out.push(Source::Table(table));
+                    for name in resolve_tables(measurement, self.schema, self.context)? {
+                        if let Some(table) = self.resolve_table(name) {
+                            out.push(PlanSource::Table(table));
                         }
                     }
                 }
@@ -31,12 +36,12 @@ impl Planner<'_> {
     }
 
     /// `None` if the measurement does not exist.
-    fn table(&self, name: TableName) -> Option<Table> {
+    fn resolve_table(&self, name: TableName) -> Option<SourceTable> {
         let info = self.schema.table(&name)?;
         let fields = self.schema.fields_in(&name, self.time);
         let policies = self.schema.policies(&name.database).unwrap_or_default();
         let policy = policies.iter().find(|policy| policy.name == name.policy);
-        Some(Table {
+        Some(SourceTable {
             shard_duration_ns: policy.map_or(WEEK_NS, |policy| policy.shard_duration_ns),
             name,
             info: TableInfo {
@@ -52,7 +57,7 @@ impl Planner<'_> {
 ///
 /// # Errors
 /// [`QueryError::DatabaseRequired`], [`QueryError::DatabaseNotFound`], [`QueryError::PolicyNotFound`].
-pub fn place(
+pub fn resolve_policy(
     measurement: &Measurement,
     schema: &dyn SchemaView,
     context: &QueryContext,
@@ -65,8 +70,9 @@ pub fn place(
     let policies = schema
         .policies(&database)
         .ok_or_else(|| QueryError::DatabaseNotFound(database.clone()))?;
-    let wanted = non_empty(&measurement.retention_policy).or_else(|| non_empty(&context.policy));
-    let policy = match wanted {
+    let requested_policy =
+        non_empty(&measurement.retention_policy).or_else(|| non_empty(&context.policy));
+    let policy = match requested_policy {
         Some(name) if policies.iter().any(|policy| policy.name == name) => name,
         Some(name) => return Err(QueryError::PolicyNotFound(name)),
         None => policies
@@ -81,12 +87,12 @@ pub fn place(
 }
 
 /// The tables of a measurement; a pattern may match several.
-pub(crate) fn tables(
+pub(crate) fn resolve_tables(
     measurement: &Measurement,
     schema: &dyn SchemaView,
     context: &QueryContext,
 ) -> Result<Vec<TableName>, QueryError> {
-    let (database, policy) = place(measurement, schema, context)?;
+    let (database, policy) = resolve_policy(measurement, schema, context)?;
     let names = match &measurement.name {
         MeasurementName::Name(name) => vec![name.clone()],
         MeasurementName::Regex(pattern) => {

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use influxql::ast::{DataType, Expr};
-use influxql::deeper;
+use influxql::ensure_stack;
 
-use super::{Source, companions};
+use super::{PlanSource, companions};
 use crate::expression::column_type;
 
 /// The fields and tags of all sources of a statement.
@@ -32,7 +32,7 @@ fn precedence(data_type: DataType) -> u8 {
 }
 
 impl SourceColumns {
-    pub(super) fn of(sources: &[Source]) -> SourceColumns {
+    pub(super) fn from_sources(sources: &[PlanSource]) -> SourceColumns {
         let mut schema = SourceColumns {
             fields: BTreeMap::new(),
             tags: BTreeSet::new(),
@@ -40,13 +40,13 @@ impl SourceColumns {
         };
         for source in sources {
             match source {
-                Source::Table(table) => {
+                PlanSource::Table(table) => {
                     for (name, field_type) in &table.info.fields {
                         schema.add(name, column_type(*field_type));
                     }
                     schema.tags.extend(table.info.tag_keys.iter().cloned());
                 }
-                Source::Subquery(inner) => {
+                PlanSource::Subquery(inner) => {
                     for item in &inner.fields {
                         if let Some(data_type) = item.data_type {
                             schema.add(&item.name, data_type);
@@ -69,8 +69,8 @@ impl SourceColumns {
     }
 
     fn add(&mut self, name: &str, data_type: DataType) {
-        let known = self.fields.get(name).copied();
-        if known.is_none_or(|known| precedence(data_type) < precedence(known)) {
+        let existing = self.fields.get(name).copied();
+        if existing.is_none_or(|existing| precedence(data_type) < precedence(existing)) {
             self.fields.insert(name.to_owned(), data_type);
         }
     }
@@ -78,28 +78,28 @@ impl SourceColumns {
     /// The type of a name. Fields shadow companions, and companions shadow tags.
     fn data_type(&self, name: &str) -> Option<DataType> {
         let companion = || self.companions.get(name);
-        let named = self.fields.get(name).or_else(companion).copied();
+        let column_type = self.fields.get(name).or_else(companion).copied();
         let tag = || self.tags.contains(name).then_some(DataType::Tag);
-        named.or_else(tag)
+        column_type.or_else(tag)
     }
 
     /// Assigns each reference without a cast its type.
     pub(super) fn resolve(&self, expr: &mut Expr) {
         match expr {
             Expr::VarRef { name, cast } => match (*cast, self.data_type(name)) {
-                (None, found) => *cast = found,
+                (None, resolved) => *cast = resolved,
                 (Some(DataType::AnyField), Some(DataType::Tag)) => {}
-                (Some(DataType::AnyField), found) => *cast = found,
+                (Some(DataType::AnyField), resolved) => *cast = resolved,
                 _ => {}
             },
             Expr::Call { args, .. } => {
-                deeper(|| args.iter_mut().for_each(|arg| self.resolve(arg)));
+                ensure_stack(|| args.iter_mut().for_each(|arg| self.resolve(arg)));
             }
-            Expr::Binary { lhs, rhs, .. } => deeper(|| {
+            Expr::Binary { lhs, rhs, .. } => ensure_stack(|| {
                 self.resolve(lhs);
                 self.resolve(rhs);
             }),
-            Expr::Paren(inner) => deeper(|| self.resolve(inner)),
+            Expr::Paren(inner) => ensure_stack(|| self.resolve(inner)),
             _ => {}
         }
     }

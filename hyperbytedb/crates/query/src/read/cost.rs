@@ -1,16 +1,16 @@
 //! The relative costs by which readers choose how to read. The unit is the time to add one row to a result.
 
 /// Values that can be aggregated per unit.
-pub const AGGREGATED_VALUES: u64 = 32;
+pub const VALUES_PER_COST_UNIT: u64 = 32;
 
 /// Series that can be checked against a filter per unit.
-pub const SERIES_FOUND: u64 = 16;
+pub const SERIES_PER_COST_UNIT: u64 = 16;
 
 /// The cost of opening a file that was not opened recently.
-pub const ROWS_OF_FILE: u64 = 100;
+pub const FILE_OPEN_COST: u64 = 100;
 
 /// The cost of reading a single row, relative to a row that is read with many others: its whole page must be decoded.
-pub const ROWS_OF_ONE: u64 = 256;
+pub const SINGLE_ROW_COST: u64 = 256;
 
 /// The approximate number of a file's rows in one scan unit.
 pub const UNIT_ROWS: u64 = 65_536;
@@ -18,25 +18,25 @@ pub const UNIT_ROWS: u64 = 65_536;
 /// Rows per scan unit for a number of fields. Smaller units keep the values in the processor's cache until they are
 /// aggregated. This saved 13 % of the time with five fields, and 20 % with ten.
 #[must_use]
-pub fn rows_of_unit(fields: usize) -> u64 {
+pub fn rows_per_unit(fields: usize) -> u64 {
     (2 * UNIT_ROWS / (fields as u64 + 1)).min(UNIT_ROWS)
 }
 
 /// Rows per scan unit for counts. Most counts need no reading, because the number of rows is known.
-pub const COUNTED_ROWS: u64 = 1_048_576;
+pub const COUNT_UNIT_ROWS: u64 = 1_048_576;
 
 /// The number of values that justifies starting a second thread.
-pub const VALUES_FOR_THREADS: u64 = 150_000;
+pub const MIN_PARALLEL_VALUES: u64 = 150_000;
 
 /// The approximate number of rows that are sorted and returned at once. Larger scans are read range by range.
 pub const RANGE_ROWS: u64 = 1_000_000;
 
 /// The number of rows from which ClickHouse filters points by their fields. It skips pages by their bounds and sorts
 /// only the remaining rows. With 4,300,000 rows, it took 1.8 times as long as the direct reader.
-pub const FILTERED_ROWS: u64 = 64_000_000;
+pub const MIN_CLICKHOUSE_FILTER_ROWS: u64 = 64_000_000;
 
 /// The number of selected rows in a file up to which passing them to ClickHouse is faster than its own scan.
-pub const SELECTIVE_ROWS: u64 = 200_000;
+pub const MAX_STREAMED_FILE_ROWS: u64 = 200_000;
 
 /// The number of rows up to which ClickHouse is faster with one thread than with several.
-pub const ROWS_FOR_ONE_THREAD: u64 = 100_000;
+pub const MAX_SINGLE_THREAD_ROWS: u64 = 100_000;

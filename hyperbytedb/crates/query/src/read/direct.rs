@@ -5,17 +5,17 @@
 
 mod accumulate;
 mod aggregates;
-mod best;
 mod counts;
-mod ends;
+mod distribution;
 mod filter;
+mod first_last;
 mod groups;
-mod nearest;
+mod limit;
 mod ranges;
 mod rows;
 mod slots;
 mod statistics;
-mod tally;
+mod top_n;
 mod units;
 
 use std::sync::Arc;
@@ -23,12 +23,12 @@ use std::sync::Arc;
 use storage::Engine;
 
 use self::aggregates::aggregate;
-use self::ranges::ranges;
-use self::rows::rows;
+use self::ranges::read_in_ranges;
+use self::rows::read_sorted_rows;
 use super::cost::RANGE_ROWS;
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::scan::{Batches, Output, Scan};
+use crate::scan::{Batches, Scan, ScanOutput};
 
 pub(super) use units::ScanUnits;
 
@@ -60,35 +60,35 @@ impl DirectReader {
     }
 
     /// Executes an open scan.
-    pub(super) fn answer(
+    pub(super) fn execute(
         &self,
         scan: &Scan,
         units: &ScanUnits,
         context: &QueryContext,
     ) -> Result<Batches, QueryError> {
         match &scan.output {
-            Output::Aggregates { window, calls } => {
+            ScanOutput::Aggregates { window, calls } => {
                 let batch = aggregate(scan, *window, calls, units, context)?;
                 Ok(Box::new(batch.into_iter().map(Ok)))
             }
-            Output::Rows {
+            ScanOutput::Rows {
                 fields,
                 tags,
                 limit,
-                best,
+                top_n,
             } => {
-                let in_ranges = || {
+                let read_in_ranges = || {
                     let engine = Arc::clone(&self.engine);
-                    ranges(engine, scan, units, self.threads_max, context)
+                    read_in_ranges(engine, scan, units, self.threads_max, context)
                 };
                 let is_large = units.rows > RANGE_ROWS;
-                if is_large && best.is_none() {
-                    return Ok(in_ranges());
+                if is_large && top_n.is_none() {
+                    return Ok(read_in_ranges());
                 }
-                match rows(scan, fields, tags, *limit, units, context) {
+                match read_sorted_rows(scan, fields, tags, *limit, units, context) {
                     // The best rows are few, unless nearly every point is the best of its bucket.
-                    Err(QueryError::Memory { .. }) if is_large => Ok(in_ranges()),
-                    answer => answer,
+                    Err(QueryError::MemoryLimit { .. }) if is_large => Ok(read_in_ranges()),
+                    result => result,
                 }
             }
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, Float64Array, new_null_array};
 use arrow_schema::{ArrowError, DataType};
-use storage::{Rows, convert, data_type_of, or_else};
+use storage::{Rows, arrow_type, coalesce, convert};
 
 use super::layout::FieldColumn;
 
@@ -14,19 +14,19 @@ use super::layout::FieldColumn;
 /// # Errors
 /// When values cannot be converted.
 pub fn field_array(field: &FieldColumn, rows: &Rows) -> Result<ArrayRef, ArrowError> {
-    let wanted = data_type_of(field.field_type);
+    let target_type = arrow_type(field.field_type);
     let mut result: Option<ArrayRef> = None;
     for (id, _, _) in &field.columns {
         let Some(column) = rows.column(*id) else {
             continue;
         };
-        let values = convert(&column.values, &wanted)?;
+        let values = convert(&column.values, &target_type)?;
         result = Some(match result {
             None => values,
-            Some(first) => or_else(&first, &values)?,
+            Some(first) => coalesce(&first, &values)?,
         });
     }
-    Ok(result.unwrap_or_else(|| match wanted {
+    Ok(result.unwrap_or_else(|| match target_type {
         DataType::Float64 => Arc::new(Float64Array::new_null(rows.len())) as ArrayRef,
         other => new_null_array(&other, rows.len()),
     }))

@@ -2,17 +2,17 @@
 //! users thus occur only in the description of a file's columns.
 
 use influxql::ast::{DataType, Expr};
-use influxql::deeper;
+use influxql::ensure_stack;
 use points::FieldType;
 use storage::{ColumnId, ReadView};
 
 use crate::distinct::{DistinctList, Named};
 use crate::error::QueryError;
-use crate::scan::{Output, Scan};
+use crate::scan::{Scan, ScanOutput};
 
 /// The columns that a scan reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Layout {
+pub struct ColumnLayout {
     pub tags: Vec<String>,
     pub fields: DistinctList<FieldColumn>,
 }
@@ -32,13 +32,13 @@ impl Named for FieldColumn {
     }
 }
 
-impl Layout {
+impl ColumnLayout {
     /// Collects the columns in the dimensions, output and filter of a scan.
     ///
     /// # Errors
     /// When the filter contains an unresolved reference.
     pub fn new(scan: &Scan, view: &ReadView) -> Result<Self, QueryError> {
-        let mut layout = Layout {
+        let mut layout = ColumnLayout {
             tags: Vec::new(),
             fields: DistinctList::default(),
         };
@@ -46,7 +46,7 @@ impl Layout {
             layout.add_tag(tag);
         }
         match &scan.output {
-            Output::Rows { fields, tags, .. } => {
+            ScanOutput::Rows { fields, tags, .. } => {
                 for tag in tags {
                     layout.add_tag(tag);
                 }
@@ -54,7 +54,7 @@ impl Layout {
                     layout.add_field(&field.name, field.field_type, view);
                 }
             }
-            Output::Aggregates { calls, .. } => {
+            ScanOutput::Aggregates { calls, .. } => {
                 for call in calls {
                     layout.add_field(&call.field.name, call.field.field_type, view);
                 }
@@ -68,7 +68,7 @@ impl Layout {
 
     /// Adds all remaining tags, which distinguish points with equal times.
     #[must_use]
-    pub fn with_every_tag(mut self, view: &ReadView) -> Self {
+    pub fn with_all_tags(mut self, view: &ReadView) -> Self {
         for key in &view.tag_keys {
             self.add_tag(key);
         }
@@ -82,18 +82,18 @@ impl Layout {
     }
 
     fn add_field(&mut self, name: &str, field_type: FieldType, view: &ReadView) {
-        if self.field(name, field_type).is_some() {
+        if self.field_index(name, field_type).is_some() {
             return;
         }
-        let of = |wanted: FieldType| {
-            let id = view.column_of(name, wanted)?;
+        let find_column = |column_type: FieldType| {
+            let id = view.find_column(name, column_type)?;
             let physical = view.columns[id as usize].physical.clone();
-            Some((id, physical, wanted))
+            Some((id, physical, column_type))
         };
-        let mut columns: Vec<_> = of(field_type).into_iter().collect();
+        let mut columns: Vec<_> = find_column(field_type).into_iter().collect();
         if field_type == FieldType::Float {
-            columns.extend(of(FieldType::Integer));
-            columns.extend(of(FieldType::Unsigned));
+            columns.extend(find_column(FieldType::Integer));
+            columns.extend(find_column(FieldType::Unsigned));
         }
         self.fields.insert(FieldColumn {
             name: name.to_string(),
@@ -110,13 +110,13 @@ impl Layout {
                 None => return Err(QueryError::Internal(format!("unresolved reference {name}"))),
             },
             Expr::Binary { lhs, rhs, .. } => {
-                deeper(|| self.add_references(lhs, view))?;
-                deeper(|| self.add_references(rhs, view))?;
+                ensure_stack(|| self.add_references(lhs, view))?;
+                ensure_stack(|| self.add_references(rhs, view))?;
             }
-            Expr::Paren(inner) => deeper(|| self.add_references(inner, view))?,
+            Expr::Paren(inner) => ensure_stack(|| self.add_references(inner, view))?,
             Expr::Call { args, .. } => {
                 for arg in args {
-                    deeper(|| self.add_references(arg, view))?;
+                    ensure_stack(|| self.add_references(arg, view))?;
                 }
             }
             _ => {}
@@ -126,13 +126,13 @@ impl Layout {
 
     /// The index of a tag.
     #[must_use]
-    pub fn tag(&self, key: &str) -> Option<usize> {
+    pub fn tag_index(&self, key: &str) -> Option<usize> {
         self.tags.iter().position(|tag| tag == key)
     }
 
     /// The index of a field that is read as a type.
     #[must_use]
-    pub fn field(&self, name: &str, field_type: FieldType) -> Option<usize> {
+    pub fn field_index(&self, name: &str, field_type: FieldType) -> Option<usize> {
         self.fields
             .find(name, |field| field.field_type == field_type)
     }

@@ -1,10 +1,10 @@
 //! Opens a scan: selects series in the series index, before any row is read.
 
 use influxql::ast::{BinaryOp, DataType, Expr};
-use influxql::deeper;
+use influxql::ensure_stack;
 use storage::{Engine, ReadView, SeriesFilter, ValuePattern};
 
-use super::cost::{ROWS_OF_FILE, SERIES_FOUND};
+use super::cost::{FILE_OPEN_COST, SERIES_PER_COST_UNIT};
 use crate::error::QueryError;
 use crate::expression::compile_regex;
 use crate::scan::Scan;
@@ -12,19 +12,19 @@ use crate::scan_budget::ScanBudget;
 
 /// The nesting of `AND` and `OR` up to which conditions select series. Rows are always checked against the whole
 /// condition.
-const LEVELS_MAX: usize = 200;
+const MAX_DEPTH: usize = 200;
 
 /// The part of the filter that applies to series; `None` if the filter does not restrict tags alone. It may match more
 /// series than the filter does, but never fewer.
 #[must_use]
 pub fn tag_filter(filter: &Expr) -> Option<SeriesFilter> {
-    tag_filter_within(filter, LEVELS_MAX)
+    tag_filter_within(filter, MAX_DEPTH)
 }
 
 fn tag_filter_within(filter: &Expr, levels: usize) -> Option<SeriesFilter> {
-    let part = |part: &Expr| tag_filter_within(part, levels.checked_sub(1)?);
+    let child_filter = |child: &Expr| tag_filter_within(child, levels.checked_sub(1)?);
     match filter {
-        Expr::Paren(inner) => deeper(|| tag_filter_within(inner, levels)),
+        Expr::Paren(inner) => ensure_stack(|| tag_filter_within(inner, levels)),
         Expr::Binary {
             op: BinaryOp::And,
             lhs,
@@ -32,7 +32,7 @@ fn tag_filter_within(filter: &Expr, levels: usize) -> Option<SeriesFilter> {
         } => {
             let parts: Vec<SeriesFilter> = [lhs, rhs]
                 .into_iter()
-                .filter_map(|side| part(side))
+                .filter_map(|side| child_filter(side))
                 .collect();
             (!parts.is_empty()).then_some(SeriesFilter::And(parts))
         }
@@ -40,13 +40,16 @@ fn tag_filter_within(filter: &Expr, levels: usize) -> Option<SeriesFilter> {
             op: BinaryOp::Or,
             lhs,
             rhs,
-        } => Some(SeriesFilter::Or(vec![part(lhs)?, part(rhs)?])),
-        Expr::Binary { op, lhs, rhs } => comparison(*op, lhs, rhs),
+        } => Some(SeriesFilter::Or(vec![
+            child_filter(lhs)?,
+            child_filter(rhs)?,
+        ])),
+        Expr::Binary { op, lhs, rhs } => comparison_filter(*op, lhs, rhs),
         _ => None,
     }
 }
 
-fn comparison(op: BinaryOp, lhs: &Expr, rhs: &Expr) -> Option<SeriesFilter> {
+fn comparison_filter(op: BinaryOp, lhs: &Expr, rhs: &Expr) -> Option<SeriesFilter> {
     let Expr::VarRef {
         name,
         cast: Some(DataType::Tag),
@@ -74,35 +77,35 @@ fn comparison(op: BinaryOp, lhs: &Expr, rhs: &Expr) -> Option<SeriesFilter> {
 /// # Errors
 /// When the database or the policy does not exist, the measurement was renamed during the statement, or there are too
 /// many series and files for a request that runs inline.
-pub fn open(
+pub fn open_view(
     engine: &Engine,
     scan: &Scan,
     budget: &ScanBudget,
 ) -> Result<Option<(ReadView, bool)>, QueryError> {
     let time = (scan.time.min, scan.time.max);
-    let view = match budget.sees_kept() {
-        true => engine.read_view_of_kept(&scan.table, time)?,
+    let view = match budget.reads_retained() {
+        true => engine.read_view_with_expired(&scan.table, time)?,
         false => engine.read_view(&scan.table, time)?,
     };
-    if let Some(began) = budget.began() {
-        engine.with_schema(|schema| schema.check_name(&scan.table, began))?;
+    if let Some(start) = budget.start() {
+        engine.with_schema(|schema| schema.check_name(&scan.table, start))?;
     }
     if let Some(view) = &view {
-        if view.is_far() {
+        if view.has_evicted_files() {
             // Other requests must not wait for remote files, so an inline request fails here.
             budget.check(u64::MAX)?;
         }
         let series = view.table.series_count() as u64;
-        budget.check(series / SERIES_FOUND + view.files.len() as u64 * ROWS_OF_FILE)?;
+        budget.check(series / SERIES_PER_COST_UNIT + view.files.len() as u64 * FILE_OPEN_COST)?;
     }
     Ok(view.map(|mut view| {
-        let settled = select(&mut view, scan.filter.as_ref());
-        (view, settled)
+        let fully_filtered = select_series(&mut view, scan.filter.as_ref());
+        (view, fully_filtered)
     }))
 }
 
 /// Narrows the view to the series that match the filter. Returns true if no row needs to be filtered after that.
-fn select(view: &mut ReadView, filter: Option<&Expr>) -> bool {
+fn select_series(view: &mut ReadView, filter: Option<&Expr>) -> bool {
     let Some(expr) = filter else {
         return true;
     };
@@ -111,24 +114,24 @@ fn select(view: &mut ReadView, filter: Option<&Expr>) -> bool {
     };
     let selected = view.table.select(&filter);
     view.select(selected);
-    speaks_of_tags_alone(expr)
+    is_tag_only(expr)
 }
 
 /// Returns true if [`tag_filter`] covers the whole filter.
-fn speaks_of_tags_alone(filter: &Expr) -> bool {
-    speaks_within(filter, LEVELS_MAX)
+fn is_tag_only(filter: &Expr) -> bool {
+    is_tag_only_within(filter, MAX_DEPTH)
 }
 
-fn speaks_within(filter: &Expr, levels: usize) -> bool {
-    let part = |part: &Expr| levels > 0 && speaks_within(part, levels - 1);
+fn is_tag_only_within(filter: &Expr, levels: usize) -> bool {
+    let is_tag_only_child = |child: &Expr| levels > 0 && is_tag_only_within(child, levels - 1);
     match filter {
-        Expr::Paren(inner) => deeper(|| speaks_within(inner, levels)),
+        Expr::Paren(inner) => ensure_stack(|| is_tag_only_within(inner, levels)),
         Expr::Binary {
             op: BinaryOp::And | BinaryOp::Or,
             lhs,
             rhs,
-        } => part(lhs) && part(rhs),
-        Expr::Binary { op, lhs, rhs } => comparison(*op, lhs, rhs).is_some(),
+        } => is_tag_only_child(lhs) && is_tag_only_child(rhs),
+        Expr::Binary { op, lhs, rhs } => comparison_filter(*op, lhs, rhs).is_some(),
         _ => false,
     }
 }
@@ -160,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_do_not_narrow_and_never_widen() {
+    fn field_conditions_never_exclude_series() {
         let passes = |filter: &SeriesFilter, host: &'static str| {
             filter.matches(&|key| if key == "host" { host } else { "" })
         };

@@ -6,15 +6,15 @@ use crate::scan::ScanPlan;
 
 /// The plan of a scan as far as it does not depend on the executor.
 #[must_use]
-pub fn plan_of(view: &ReadView) -> ScanPlan {
-    let series_all = view.table.series_count() as u64;
+pub fn base_plan(view: &ReadView) -> ScanPlan {
+    let total_series = view.table.series_count() as u64;
     ScanPlan {
-        series: view.selection().map_or(series_all, SeriesSet::len),
-        series_all,
+        series: view.selection().map_or(total_series, SeriesSet::len),
+        total_series,
         files: view.files.len() as u64,
         file_bytes: view.files.iter().map(|file| file.bytes).sum(),
         runs: view.runs.len() as u64,
-        windows: view.windows.len() as u64,
+        merge_windows: view.windows.len() as u64,
         ..ScanPlan::default()
     }
 }

@@ -8,7 +8,7 @@ use storage::{Engine, SeriesFilter, SeriesId, SeriesSet, Table, pairs_of_key};
 
 use crate::error::QueryError;
 use crate::scan::{TableName, TimeBounds};
-use crate::schema::{PolicyInfo, SchemaView, Selection, TableInfo, Tag, TagValuesWanted};
+use crate::schema::{PolicyInfo, SchemaView, SeriesSelection, TableInfo, Tag, TagValuesRequest};
 use crate::shard::{WEEK_NS, shard_range};
 
 /// A [`SchemaView`] over the storage engine.
@@ -30,20 +30,20 @@ impl EngineSchema {
         tables
     }
 
-    fn tables_of(&self, database: &str, measurement: &str) -> Vec<Arc<Table>> {
+    fn measurement_tables(&self, database: &str, measurement: &str) -> Vec<Arc<Table>> {
         self.engine
-            .with_schema(|schema| schema.tables_of(database, measurement))
+            .with_schema(|schema| schema.measurement_tables(database, measurement))
     }
 
     /// The selected series of each table that has any.
-    fn selected(
+    fn select_series(
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
-    ) -> Result<Vec<Selected>, QueryError> {
-        let mut all = Vec::new();
-        for table in self.tables_of(database, measurement) {
+        selection: SeriesSelection<'_>,
+    ) -> Result<Vec<TableSeries>, QueryError> {
+        let mut selected = Vec::new();
+        for table in self.measurement_tables(database, measurement) {
             if selection
                 .policy
                 .is_some_and(|policy| table.policy() != policy)
@@ -59,7 +59,7 @@ impl EngineSchema {
                         continue;
                     };
                     let series = view.table.select(filter);
-                    Some(view.present(&series)?)
+                    Some(view.series_with_points(&series)?)
                 }
             };
             let is_empty = match &series {
@@ -67,13 +67,13 @@ impl EngineSchema {
                 None => table.series_count() == 0,
             };
             if !is_empty {
-                all.push(Selected { table, series });
+                selected.push(TableSeries { table, series });
             }
         }
-        Ok(all)
+        Ok(selected)
     }
 
-    fn table_of(&self, name: &TableName) -> Option<Arc<Table>> {
+    fn find_table(&self, name: &TableName) -> Option<Arc<Table>> {
         self.engine
             .with_schema(|schema| schema.table(name).cloned())
     }
@@ -97,7 +97,7 @@ impl SchemaView for EngineSchema {
             .with_schema(|schema| schema.databases.keys().cloned().collect())
     }
 
-    fn series_in_all(&self) -> u64 {
+    fn total_series(&self) -> u64 {
         // Releases the schema lock first, because a table may stay locked for long.
         let tables = self.engine.with_schema(|schema| schema.tables(None));
         let series = tables.iter().map(|table| table.series_count() as u64);
@@ -131,21 +131,21 @@ impl SchemaView for EngineSchema {
     }
 
     fn has_measurement(&self, database: &str, policy: Option<&str>, name: &str) -> bool {
-        let tables = self.tables_of(database, name);
-        let meant = |table: &&Arc<Table>| policy.is_none_or(|policy| table.policy() == policy);
-        let mut meant = tables.iter().filter(meant);
-        meant.any(|table| table.series_count() > 0)
+        let tables = self.measurement_tables(database, name);
+        let in_policy = |table: &&Arc<Table>| policy.is_none_or(|policy| table.policy() == policy);
+        let mut matching = tables.iter().filter(in_policy);
+        matching.any(|table| table.series_count() > 0)
     }
 
     fn table(&self, name: &TableName) -> Option<TableInfo> {
-        let table = self.table_of(name)?;
+        let table = self.find_table(name)?;
         let fields = table.fields();
         if table.series_count() == 0 && fields.is_empty() {
             return None;
         }
         // InfluxDB's index holds the tags of a measurement across all its policies.
         let mut tag_keys = BTreeSet::new();
-        for table in self.tables_of(&name.database, &name.measurement) {
+        for table in self.measurement_tables(&name.database, &name.measurement) {
             tag_keys.extend(table.tag_keys());
         }
         Some(TableInfo {
@@ -156,14 +156,14 @@ impl SchemaView for EngineSchema {
     }
 
     fn field_types(&self, name: &TableName) -> Vec<(String, FieldType)> {
-        let Some(table) = self.table_of(name) else {
+        let Some(table) = self.find_table(name) else {
             return Vec::new();
         };
         table.field_types()
     }
 
     fn fields_in(&self, name: &TableName, time: TimeBounds) -> Vec<(String, FieldType)> {
-        let Some(table) = self.table_of(name) else {
+        let Some(table) = self.find_table(name) else {
             return Vec::new();
         };
         let duration = self.shard_duration(name);
@@ -173,7 +173,7 @@ impl SchemaView for EngineSchema {
 
     fn shard_groups(&self, name: &TableName) -> Vec<i64> {
         let duration = self.shard_duration(name);
-        let tables = self.table_of(name).into_iter();
+        let tables = self.find_table(name).into_iter();
         tables
             .flat_map(|table| table.shard_groups(duration))
             .collect()
@@ -183,11 +183,11 @@ impl SchemaView for EngineSchema {
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
+        selection: SeriesSelection<'_>,
         limit: usize,
         visit: &mut dyn FnMut(&[Tag<'_>]) -> bool,
     ) -> Result<(), QueryError> {
-        let mut selected = self.selected(database, measurement, selection)?;
+        let mut selected = self.select_series(database, measurement, selection)?;
         if selected.len() == 1
             && let Some(only) = selected.pop()
         {
@@ -196,9 +196,9 @@ impl SchemaView for EngineSchema {
         }
         // The first keys overall are among the first keys of each table.
         let mut keys: BTreeSet<Vec<u8>> = BTreeSet::new();
-        for one in selected {
-            let ids = one.first(limit);
-            one.table.with_series(|series| {
+        for table_series in selected {
+            let ids = table_series.first(limit);
+            table_series.table.with_series(|series| {
                 keys.extend(ids.into_iter().map(|id| series.key(id).to_vec()));
             });
         }
@@ -214,21 +214,21 @@ impl SchemaView for EngineSchema {
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
+        selection: SeriesSelection<'_>,
     ) -> Result<usize, QueryError> {
-        let mut selected = self.selected(database, measurement, selection)?;
+        let mut selected = self.select_series(database, measurement, selection)?;
         // Each table counts the keys that no later table has. The largest table is last, so none of its keys are read.
-        selected.sort_by_key(Selected::len);
+        selected.sort_by_key(TableSeries::len);
         let mut count = 0;
-        for (at, one) in selected.iter().enumerate() {
-            let others = &selected[at + 1..];
+        for (index, table_series) in selected.iter().enumerate() {
+            let others = &selected[index + 1..];
             if others.is_empty() {
-                count += one.len();
+                count += table_series.len();
                 continue;
             }
-            for id in one.ids() {
-                let key = one.table.series_key(id);
-                count += usize::from(!others.iter().any(|other| other.has(&key)));
+            for id in table_series.ids() {
+                let key = table_series.table.series_key(id);
+                count += usize::from(!others.iter().any(|other| other.contains_key(&key)));
             }
         }
         Ok(count)
@@ -238,33 +238,35 @@ impl SchemaView for EngineSchema {
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
+        selection: SeriesSelection<'_>,
     ) -> Result<Vec<String>, QueryError> {
-        let selected = self.selected(database, measurement, selection)?;
-        Ok(keys_of(&selected, &|_| true).into_iter().collect())
+        let selected = self.select_series(database, measurement, selection)?;
+        Ok(matching_tag_keys(&selected, &|_| true)
+            .into_iter()
+            .collect())
     }
 
     fn tag_values(
         &self,
         database: &str,
         measurement: &str,
-        wanted: &TagValuesWanted<'_>,
+        request: &TagValuesRequest<'_>,
         visit: &mut dyn FnMut(&str, &str),
     ) -> Result<(), QueryError> {
-        let selected = self.selected(database, measurement, wanted.selection)?;
-        let (mut found, mut skipped) = (0, 0);
-        for key in keys_of(&selected, wanted.has_key) {
-            if found == wanted.limit {
+        let selected = self.select_series(database, measurement, request.selection)?;
+        let (mut visited, mut skipped) = (0, 0);
+        for key in matching_tag_keys(&selected, request.key_filter) {
+            if visited == request.limit {
                 break;
             }
-            visit_values(&selected, &key, wanted, &mut |value| {
-                if skipped < wanted.offset {
+            visit_values(&selected, &key, request, &mut |value| {
+                if skipped < request.offset {
                     skipped += 1;
                 } else {
-                    found += 1;
+                    visited += 1;
                     visit(&key, value);
                 }
-                found < wanted.limit
+                visited < request.limit
             });
         }
         Ok(())
@@ -274,11 +276,11 @@ impl SchemaView for EngineSchema {
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
-        has_key: &dyn Fn(&str) -> bool,
+        selection: SeriesSelection<'_>,
+        key_filter: &dyn Fn(&str) -> bool,
     ) -> Result<usize, QueryError> {
-        let selected = self.selected(database, measurement, selection)?;
-        let keys = keys_of(&selected, has_key);
+        let selected = self.select_series(database, measurement, selection)?;
+        let keys = matching_tag_keys(&selected, key_filter);
         let mut count = 0;
         if let ([only], Some(key)) = (selected.as_slice(), keys.first())
             && keys.len() == 1
@@ -293,29 +295,34 @@ impl SchemaView for EngineSchema {
             return Ok(count);
         }
         let mut values = BTreeSet::new();
-        for (key, one) in keys
+        for (key, table_series) in keys
             .iter()
-            .flat_map(|key| selected.iter().map(move |one| (key, one)))
+            .flat_map(|key| selected.iter().map(move |table_series| (key, table_series)))
         {
-            let series = one.series.as_ref();
-            one.table.visit_tag_values(key, series, &mut |value| {
-                if !values.contains(value) {
-                    values.insert(value.to_owned());
-                }
-                true
-            });
+            let series = table_series.series.as_ref();
+            table_series
+                .table
+                .visit_tag_values(key, series, &mut |value| {
+                    if !values.contains(value) {
+                        values.insert(value.to_owned());
+                    }
+                    true
+                });
         }
         Ok(values.len())
     }
 }
 
 /// The matching tag keys of all selected series.
-fn keys_of(selected: &[Selected], is_wanted: &dyn Fn(&str) -> bool) -> BTreeSet<String> {
+fn matching_tag_keys(
+    selected: &[TableSeries],
+    key_filter: &dyn Fn(&str) -> bool,
+) -> BTreeSet<String> {
     let mut keys = BTreeSet::new();
-    for one in selected {
-        one.table.with_series(|series| {
-            let own = series.tag_keys(one.series.as_ref(), is_wanted);
-            keys.extend(own.map(str::to_owned));
+    for table_series in selected {
+        table_series.table.with_series(|series| {
+            let table_keys = series.tag_keys(table_series.series.as_ref(), key_filter);
+            keys.extend(table_keys.map(str::to_owned));
         });
     }
     keys
@@ -323,46 +330,49 @@ fn keys_of(selected: &[Selected], is_wanted: &dyn Fn(&str) -> bool) -> BTreeSet<
 
 /// Calls `visit` for each matching value of a tag, in order, until it returns false.
 fn visit_values(
-    selected: &[Selected],
+    selected: &[TableSeries],
     key: &str,
-    wanted: &TagValuesWanted<'_>,
+    request: &TagValuesRequest<'_>,
     visit: &mut dyn FnMut(&str) -> bool,
 ) {
-    let mut passing = |value: &str| !(wanted.passes)(value) || visit(value);
+    let mut visit_matching = |value: &str| !(request.value_filter)(value) || visit(value);
     if let [only] = selected {
         let series = only.series.as_ref();
-        only.table.visit_tag_values(key, series, &mut passing);
+        only.table
+            .visit_tag_values(key, series, &mut visit_matching);
         return;
     }
     // The first values overall are among the first values of each table.
-    let most = wanted.limit.saturating_add(wanted.offset);
+    let max_values = request.limit.saturating_add(request.offset);
     let mut values: BTreeSet<String> = BTreeSet::new();
-    for one in selected {
-        let mut found = 0;
-        let series = one.series.as_ref();
-        one.table.visit_tag_values(key, series, &mut |value| {
-            if (wanted.passes)(value) {
-                found += 1;
-                if !values.contains(value) {
-                    values.insert(value.to_owned());
+    for table_series in selected {
+        let mut match_count = 0;
+        let series = table_series.series.as_ref();
+        table_series
+            .table
+            .visit_tag_values(key, series, &mut |value| {
+                if (request.value_filter)(value) {
+                    match_count += 1;
+                    if !values.contains(value) {
+                        values.insert(value.to_owned());
+                    }
                 }
-            }
-            found < most
-        });
+                match_count < max_values
+            });
     }
     values.iter().all(|value| visit(value));
 }
 
 /// Series of a table: a set of them, or all.
-struct Selected {
+struct TableSeries {
     table: Arc<Table>,
     series: Option<SeriesSet>,
 }
 
 /// The number of series whose tags are read under one lock.
-const VISITED_AT_ONCE: usize = 1024;
+const SERIES_PER_LOCK: usize = 1024;
 
-impl Selected {
+impl TableSeries {
     fn len(&self) -> usize {
         match &self.series {
             Some(series) => series.len() as usize,
@@ -377,7 +387,7 @@ impl Selected {
         }
     }
 
-    fn has(&self, key: &[u8]) -> bool {
+    fn contains_key(&self, key: &[u8]) -> bool {
         let id = self.table.find_series(key);
         id.is_some_and(|id| self.series.as_ref().is_none_or(|set| set.contains(id)))
     }
@@ -389,7 +399,7 @@ impl Selected {
 
     /// Calls `visit` for the first series, until it returns false.
     fn visit(&self, limit: usize, visit: &mut dyn FnMut(&[Tag<'_>]) -> bool) {
-        for part in self.first(limit).chunks(VISITED_AT_ONCE) {
+        for part in self.first(limit).chunks(SERIES_PER_LOCK) {
             // Copies the keys into one buffer, so that the lock is not held during the visits.
             let (mut keys, mut ends) = (Vec::new(), Vec::with_capacity(part.len()));
             self.table.with_series(|series| {

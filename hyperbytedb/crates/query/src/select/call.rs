@@ -1,7 +1,7 @@
 //! Evaluates the functions of a select list, group by group.
 
-mod pushed;
-mod scanned;
+mod from_rows;
+mod pushdown;
 mod top;
 
 use std::cmp::Ordering;
@@ -11,27 +11,27 @@ use std::sync::Arc;
 use influxql::ast::{DataType, Fill};
 
 use super::fill::fill;
-use super::source::{ScanContext, Want};
-use crate::aggregate::{Ending, Function};
-use crate::blocks::{GroupKey, Series, directed};
-use crate::budget::Budget;
+use super::source::{ColumnRequest, ScanContext};
+use crate::aggregate::{EndOfOutput, ReduceFunction};
+use crate::blocks::{GroupKey, GroupSeries, apply_direction};
 use crate::distinct::Named;
 use crate::error::QueryError;
 use crate::expression::column::Column;
-use crate::plan::Select;
+use crate::memory_budget::MemoryBudget;
+use crate::plan::SelectPlan;
 use crate::scan::TimeBounds;
 use crate::transform::Transform;
-use crate::window::Buckets;
+use crate::window::TimeBuckets;
 
 /// A function applied to rows.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Leaf {
-    pub function: Function,
-    pub input: Want,
-    pub buckets: Buckets,
+pub struct LeafCall {
+    pub function: ReduceFunction,
+    pub input: ColumnRequest,
+    pub buckets: TimeBuckets,
 }
 
-impl Named for Leaf {
+impl Named for LeafCall {
     fn name(&self) -> &str {
         &self.input.name
     }
@@ -39,41 +39,41 @@ impl Named for Leaf {
 
 /// A function of the select list as a tree. Its leaves are applied to rows.
 #[derive(Debug, Clone)]
-pub enum Node {
+pub enum CallNode {
     Leaf(usize),
     /// Replaces times by the starts of their buckets, and fills missing buckets.
     Bucket {
-        input: Box<Node>,
+        input: Box<CallNode>,
         fill: Option<Fill>,
-        buckets: Buckets,
+        buckets: TimeBuckets,
     },
     /// The number of values in each bucket.
     Count {
-        input: Box<Node>,
-        buckets: Buckets,
+        input: Box<CallNode>,
+        buckets: TimeBuckets,
     },
     Transform {
-        input: Box<Node>,
+        input: Box<CallNode>,
         transform: Transform,
-        buckets: Buckets,
+        buckets: TimeBuckets,
     },
 }
 
-impl Node {
+impl CallNode {
     /// Computes the function from the values of its leaves. Returns at least the first `max_rows` rows if there are as
     /// many; buckets after these are not filled.
     pub fn evaluate(
         &self,
-        leaves: &[Series],
-        most: usize,
-        budget: &Budget,
-    ) -> Result<Series, QueryError> {
+        leaves: &[GroupSeries],
+        max_rows: usize,
+        budget: &MemoryBudget,
+    ) -> Result<GroupSeries, QueryError> {
         match self {
-            Node::Leaf(place) => Ok(leaves
-                .get(*place)
+            CallNode::Leaf(index) => Ok(leaves
+                .get(*index)
                 .cloned()
-                .unwrap_or_else(|| Series::empty(None, 0))),
-            Node::Bucket {
+                .unwrap_or_else(|| GroupSeries::empty(None, 0))),
+            CallNode::Bucket {
                 input,
                 fill: kind,
                 buckets,
@@ -85,63 +85,63 @@ impl Node {
                     }
                 }
                 match kind {
-                    Some(kind) => fill(series, *kind, buckets, most, budget),
+                    Some(kind) => fill(series, *kind, buckets, max_rows, budget),
                     None => Ok(series),
                 }
             }
-            Node::Count { input, buckets } => {
+            CallNode::Count { input, buckets } => {
                 let series = input.evaluate(leaves, usize::MAX, budget)?;
                 let series = series.without_nulls()?;
-                Ok(count(&series, buckets))
+                Ok(count_per_bucket(&series, buckets))
             }
-            Node::Transform {
+            CallNode::Transform {
                 input,
                 transform,
                 buckets,
             } => {
-                let mut wanted = match transform.looks_ahead() {
+                let mut input_rows = match transform.depends_on_later_rows() {
                     true => usize::MAX,
-                    false => most.saturating_add(1),
+                    false => max_rows.saturating_add(1),
                 };
                 loop {
-                    let series = input.input_of_transform(leaves, wanted, budget)?;
-                    let is_all = series.times.len() < wanted;
+                    let series = input.evaluate_transform_input(leaves, input_rows, budget)?;
+                    let is_exhausted = series.times.len() < input_rows;
                     let transformed = transform.apply(&series, buckets, budget)?;
                     // Later rows may still change the last one.
-                    if is_all || transformed.times.len() > most {
+                    if is_exhausted || transformed.times.len() > max_rows {
                         return Ok(transformed);
                     }
-                    wanted = wanted.saturating_mul(2);
+                    input_rows = input_rows.saturating_mul(2);
                 }
             }
         }
     }
 
-    /// As [`Node::evaluate`], without the rows that have no value. Transformations skip nulls, so filling buckets with
+    /// As [`CallNode::evaluate`], without the rows that have no value. Transformations skip nulls, so filling buckets with
     /// them would be wasted work.
-    fn input_of_transform(
+    fn evaluate_transform_input(
         &self,
-        leaves: &[Series],
-        most: usize,
-        budget: &Budget,
-    ) -> Result<Series, QueryError> {
+        leaves: &[GroupSeries],
+        max_rows: usize,
+        budget: &MemoryBudget,
+    ) -> Result<GroupSeries, QueryError> {
         match self {
-            Node::Bucket {
+            CallNode::Bucket {
                 input,
                 fill: Some(Fill::Null),
                 buckets,
-            } => Node::Bucket {
+            } => CallNode::Bucket {
                 input: input.clone(),
                 fill: None,
                 buckets: *buckets,
             }
-            .evaluate(leaves, most, budget),
-            other => other.evaluate(leaves, most, budget),
+            .evaluate(leaves, max_rows, budget),
+            other => other.evaluate(leaves, max_rows, budget),
         }
     }
 }
 
-fn count(series: &Series, buckets: &Buckets) -> Series {
+fn count_per_bucket(series: &GroupSeries, buckets: &TimeBuckets) -> GroupSeries {
     let mut times: Vec<i64> = Vec::new();
     let mut counts: Vec<i64> = Vec::new();
     for time in &series.times {
@@ -154,7 +154,7 @@ fn count(series: &Series, buckets: &Buckets) -> Series {
             }
         }
     }
-    Series {
+    GroupSeries {
         times,
         values: Column::Integer(counts.into()),
         aux: Vec::new(),
@@ -162,18 +162,18 @@ fn count(series: &Series, buckets: &Buckets) -> Series {
 }
 
 /// The values of a group: one series for each leaf.
-pub struct Group {
+pub struct GroupValues {
     pub key: Arc<GroupKey>,
-    pub leaves: Vec<Series>,
+    pub leaves: Vec<GroupSeries>,
 }
 
 /// Groups in order.
-pub type Groups<'a> = Box<dyn Iterator<Item = Result<Group, QueryError>> + Send + 'a>;
+pub type GroupStream<'a> = Box<dyn Iterator<Item = Result<GroupValues, QueryError>> + Send + 'a>;
 
 /// The values of some leaves: the indices of the leaves, and a stream with one series for each.
-struct Part<'a> {
-    places: Vec<usize>,
-    groups: Groups<'a>,
+struct LeafStream<'a> {
+    leaf_indices: Vec<usize>,
+    groups: GroupStream<'a>,
 }
 
 /// The grouping and direction of a statement.
@@ -182,7 +182,7 @@ pub struct Grouping {
     pub dimensions: Vec<String>,
     pub ascending: bool,
     pub interval: Option<influxql::Interval>,
-    pub ending: Ending,
+    pub end_state: EndOfOutput,
     /// Restricts the result to these groups if they are known in advance.
     pub groups: Option<Arc<BTreeSet<GroupKey>>>,
 }
@@ -192,74 +192,90 @@ pub struct Grouping {
 /// The reader computes the leaves that it supports; the others share one scan for each time range. `aux` contains the
 /// companions of the selector, which is then the only leaf.
 pub fn evaluate_leaves<'a>(
-    select: &Select,
-    leaves: &[Leaf],
-    aux: &[Want],
+    select: &SelectPlan,
+    leaves: &[LeafCall],
+    aux: &[ColumnRequest],
     grouping: &Grouping,
     scans: &ScanContext<'a>,
-) -> Result<Groups<'a>, QueryError> {
+) -> Result<GroupStream<'a>, QueryError> {
     if let [leaf] = leaves
         && top::is_pushable(select, leaf, aux)
     {
-        return top::groups(select, leaf, aux, grouping, scans);
+        return top::compute_groups(select, leaf, aux, grouping, scans);
     }
     let mut parts = Vec::new();
-    let (mut pushed, mut scanned) = (Vec::<Vec<usize>>::new(), Vec::<Vec<usize>>::new());
-    let may_push = aux.is_empty() && pushed::has_single_tables(select);
-    for (place, leaf) in leaves.iter().enumerate() {
-        let pushable = may_push && pushed::is_pushable(select, leaf);
-        let sets = if pushable { &mut pushed } else { &mut scanned };
+    let (mut pushdown_sets, mut scan_sets) = (Vec::<Vec<usize>>::new(), Vec::<Vec<usize>>::new());
+    let may_push = aux.is_empty() && pushdown::has_single_tables(select);
+    for (index, leaf) in leaves.iter().enumerate() {
+        let pushable = may_push && pushdown::is_pushable(select, leaf);
+        let sets = if pushable {
+            &mut pushdown_sets
+        } else {
+            &mut scan_sets
+        };
         let time: TimeBounds = leaf.buckets.time;
         match sets
             .iter_mut()
             .find(|set| leaves[set[0]].buckets.time == time)
         {
-            Some(set) => set.push(place),
-            None => sets.push(vec![place]),
+            Some(set) => set.push(index),
+            None => sets.push(vec![index]),
         }
     }
-    for places in pushed {
-        let set: Vec<&Leaf> = places.iter().map(|place| &leaves[*place]).collect();
-        let groups = pushed::groups(select, &set, grouping, scans)?;
-        parts.push(Part { places, groups });
+    for leaf_indices in pushdown_sets {
+        let set: Vec<&LeafCall> = leaf_indices.iter().map(|index| &leaves[*index]).collect();
+        let groups = pushdown::compute_groups(select, &set, grouping, scans)?;
+        parts.push(LeafStream {
+            leaf_indices,
+            groups,
+        });
     }
-    for places in scanned {
-        let set: Vec<&Leaf> = places.iter().map(|place| &leaves[*place]).collect();
-        let groups = scanned::groups(select, &set, aux, grouping, scans)?;
-        parts.push(Part { places, groups });
+    for leaf_indices in scan_sets {
+        let set: Vec<&LeafCall> = leaf_indices.iter().map(|index| &leaves[*index]).collect();
+        let groups = from_rows::compute_groups(select, &set, aux, grouping, scans)?;
+        parts.push(LeafStream {
+            leaf_indices,
+            groups,
+        });
     }
-    let empty: Vec<Series> = leaves
+    let empty: Vec<GroupSeries> = leaves
         .iter()
-        .map(|leaf| Series::empty(leaf.result_type(), aux.len()))
+        .map(|leaf| GroupSeries::empty(leaf.result_type(), aux.len()))
         .collect();
-    Ok(align(parts, empty, grouping.ascending))
+    Ok(join_streams(parts, empty, grouping.ascending))
 }
 
-impl Leaf {
+impl LeafCall {
     fn result_type(&self) -> Option<DataType> {
         match self.function {
-            Function::Count | Function::CountDistinct => Some(DataType::Integer),
-            Function::Mean | Function::Median | Function::Stddev => Some(DataType::Float),
+            ReduceFunction::Count | ReduceFunction::CountDistinct => Some(DataType::Integer),
+            ReduceFunction::Mean | ReduceFunction::Median | ReduceFunction::Stddev => {
+                Some(DataType::Float)
+            }
             _ => self.input.data_type,
         }
     }
 }
 
 /// Joins the groups of several streams.
-fn align(parts: Vec<Part<'_>>, empty: Vec<Series>, ascending: bool) -> Groups<'_> {
+fn join_streams(
+    parts: Vec<LeafStream<'_>>,
+    empty: Vec<GroupSeries>,
+    ascending: bool,
+) -> GroupStream<'_> {
     let mut parts: Vec<_> = parts
         .into_iter()
-        .map(|part| (part.places, part.groups.peekable()))
+        .map(|part| (part.leaf_indices, part.groups.peekable()))
         .collect();
     Box::new(std::iter::from_fn(move || {
         let mut first: Option<Arc<GroupKey>> = None;
         for (_, groups) in &mut parts {
             match groups.peek() {
                 Some(Ok(group)) => {
-                    let earlier = first.as_ref().is_none_or(|key| {
-                        directed(group.key.cmp(key), ascending) == Ordering::Less
+                    let is_earlier = first.as_ref().is_none_or(|key| {
+                        apply_direction(group.key.cmp(key), ascending) == Ordering::Less
                     });
-                    if earlier {
+                    if is_earlier {
                         first = Some(Arc::clone(&group.key));
                     }
                 }
@@ -269,14 +285,15 @@ fn align(parts: Vec<Part<'_>>, empty: Vec<Series>, ascending: bool) -> Groups<'_
         }
         let key = first?;
         let mut leaves = empty.clone();
-        for (places, groups) in &mut parts {
-            let same = |group: &Result<Group, _>| group.as_ref().is_ok_and(|g| g.key == key);
-            if let Some(Ok(group)) = groups.next_if(same) {
-                for (place, series) in places.iter().zip(group.leaves) {
-                    leaves[*place] = series;
+        for (leaf_indices, groups) in &mut parts {
+            let is_same_group =
+                |group: &Result<GroupValues, _>| group.as_ref().is_ok_and(|g| g.key == key);
+            if let Some(Ok(group)) = groups.next_if(is_same_group) {
+                for (index, series) in leaf_indices.iter().zip(group.leaves) {
+                    leaves[*index] = series;
                 }
             }
         }
-        Some(Ok(Group { key, leaves }))
+        Some(Ok(GroupValues { key, leaves }))
     }))
 }

@@ -3,21 +3,21 @@
 use arrow_array::UInt64Array;
 use influxql::ast::{DataType, Fill, FillNumber};
 
-use crate::blocks::Series;
-use crate::budget::Budget;
+use crate::blocks::GroupSeries;
 use crate::error::QueryError;
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
-use crate::window::{Buckets, MIN_TIME};
+use crate::memory_budget::MemoryBudget;
+use crate::window::{MIN_TIME, TimeBuckets};
 
 /// The number of buckets between two checks of the deadline and the memory limit.
-const CHECK_EVERY: usize = 1 << 14;
+const CHECK_INTERVAL_BUCKETS: usize = 1 << 14;
 /// The minimum number of bytes that a filled row occupies.
 const ROW_BYTES: usize = 32;
 
 /// Converts the number of `fill(n)` to a value.
 #[must_use]
-pub fn number(n: FillNumber) -> Value {
+pub fn fill_value(n: FillNumber) -> Value {
     match n {
         FillNumber::Float(v) => Value::Float(v),
         FillNumber::Integer(v) => Value::Integer(v),
@@ -26,7 +26,7 @@ pub fn number(n: FillNumber) -> Value {
 
 /// Converts the number to a column's type as InfluxDB does: 7.9 becomes 7 among integers, the empty string among
 /// strings, and false among booleans.
-fn number_for(value: &Value, data_type: Option<DataType>) -> Value {
+fn cast_fill_value(value: &Value, data_type: Option<DataType>) -> Value {
     match data_type {
         Some(DataType::String | DataType::Tag) => Value::String(String::new()),
         Some(DataType::Boolean) => Value::Boolean(false),
@@ -39,14 +39,14 @@ fn number_for(value: &Value, data_type: Option<DataType>) -> Value {
 /// `max_rows` rows and does not create any after these. A group without values stays empty.
 ///
 /// # Errors
-/// [`QueryError::Memory`] when there are too many buckets.
+/// [`QueryError::MemoryLimit`] when there are too many buckets.
 pub fn fill(
-    series: Series,
+    series: GroupSeries,
     fill: Fill,
-    buckets: &Buckets,
-    most: usize,
-    budget: &Budget,
-) -> Result<Series, QueryError> {
+    buckets: &TimeBuckets,
+    max_rows: usize,
+    budget: &MemoryBudget,
+) -> Result<GroupSeries, QueryError> {
     let Some(first) = series.times.first().copied() else {
         return Ok(series);
     };
@@ -56,87 +56,96 @@ pub fn fill(
         (buckets.time.max, buckets.time.min)
     };
     // Without a lower bound, filling begins at the first value, regardless of the buckets' offset.
-    let mut at = if from <= MIN_TIME {
+    let mut bucket = if from <= MIN_TIME {
         buckets.window(first).0
     } else {
         buckets.window(from).0
     };
     let open_end = to <= MIN_TIME;
     let end = buckets.window(to).0;
-    let keeps_rows = !matches!(fill, Fill::Number(_)) && series.times.len() <= most;
-    let has_both_ends = first == at && series.times.last() == Some(&end);
+    let keeps_rows = !matches!(fill, Fill::Number(_)) && series.times.len() <= max_rows;
+    let has_both_ends = first == bucket && series.times.last() == Some(&end);
     if keeps_rows && has_both_ends && buckets.are_consecutive(&series.times) {
         return Ok(series);
     }
-    let mut plan = Plan::default();
-    let mut next = 0;
+    let mut plan = FillPlan::default();
+    let mut next_row = 0;
     // No bucket follows the one at the latest possible time.
-    let mut stuck = false;
-    while plan.times.len() < most {
-        let upcoming = series.times.get(next).copied();
-        let is_gap = match upcoming {
-            _ if stuck => false,
-            Some(time) if buckets.ascending => time > at,
-            Some(time) => time < at,
-            None if buckets.ascending => at <= end,
-            None => at >= end && !open_end,
+    let mut is_last_bucket = false;
+    while plan.times.len() < max_rows {
+        let next_time = series.times.get(next_row).copied();
+        let is_gap = match next_time {
+            _ if is_last_bucket => false,
+            Some(time) if buckets.ascending => time > bucket,
+            Some(time) => time < bucket,
+            None if buckets.ascending => bucket <= end,
+            None => bucket >= end && !open_end,
         };
-        match upcoming {
-            _ if is_gap => plan.gap(at, next),
+        match next_time {
+            _ if is_gap => plan.push_gap(bucket, next_row),
             Some(time) => {
-                plan.row(time, next);
-                next += 1;
+                plan.push_row(time, next_row);
+                next_row += 1;
             }
             None => break,
         }
-        let following = buckets.next(at);
-        stuck = following == at;
-        at = following;
-        if plan.times.len().is_multiple_of(CHECK_EVERY) {
+        let next_bucket = buckets.next(bucket);
+        is_last_bucket = next_bucket == bucket;
+        bucket = next_bucket;
+        if plan.times.len().is_multiple_of(CHECK_INTERVAL_BUCKETS) {
             budget.check()?;
-            budget.hold(CHECK_EVERY * ROW_BYTES)?;
+            budget.reserve(CHECK_INTERVAL_BUCKETS * ROW_BYTES)?;
         }
     }
-    let held = plan.times.len() / CHECK_EVERY * CHECK_EVERY * ROW_BYTES;
+    let reserved_bytes =
+        plan.times.len() / CHECK_INTERVAL_BUCKETS * CHECK_INTERVAL_BUCKETS * ROW_BYTES;
     let filled = plan.build(series, fill, buckets);
-    budget.release(held);
+    budget.release(reserved_bytes);
     filled
 }
 
 /// The rows of the filled series.
 #[derive(Default)]
-struct Plan {
+struct FillPlan {
     times: Vec<i64>,
     /// The input row, or for a gap the next input row.
     rows: Vec<usize>,
     gaps: Vec<bool>,
 }
 
-impl Plan {
-    fn gap(&mut self, time: i64, next: usize) {
+impl FillPlan {
+    fn push_gap(&mut self, time: i64, next_row: usize) {
         self.times.push(time);
-        self.rows.push(next);
+        self.rows.push(next_row);
         self.gaps.push(true);
     }
 
-    fn row(&mut self, time: i64, row: usize) {
+    fn push_row(&mut self, time: i64, push_row: usize) {
         self.times.push(time);
-        self.rows.push(row);
+        self.rows.push(push_row);
         self.gaps.push(false);
     }
 
-    fn build(self, series: Series, fill: Fill, buckets: &Buckets) -> Result<Series, QueryError> {
-        let only_rows: UInt64Array = self
+    fn build(
+        self,
+        series: GroupSeries,
+        fill: Fill,
+        buckets: &TimeBuckets,
+    ) -> Result<GroupSeries, QueryError> {
+        let row_indices: UInt64Array = self
             .rows
             .iter()
             .zip(&self.gaps)
             .map(|(row, gap)| (!gap).then_some(*row as u64))
             .collect();
         let values = match fill {
-            Fill::Null | Fill::None => series.values.take(&only_rows)?,
+            Fill::Null | Fill::None => series.values.take(&row_indices)?,
             Fill::Number(n) => {
-                let column = series.values.take(&only_rows)?;
-                replace_nulls(&column, &number_for(&number(n), column.data_type()))
+                let column = series.values.take(&row_indices)?;
+                replace_nulls(
+                    &column,
+                    &cast_fill_value(&fill_value(n), column.data_type()),
+                )
             }
             Fill::Previous => {
                 let previous: UInt64Array = self
@@ -148,34 +157,34 @@ impl Plan {
                     .collect();
                 series.values.take(&previous)?
             }
-            Fill::Linear => self.linear(&series, buckets),
+            Fill::Linear => self.interpolate_linear(&series, buckets),
         };
         let aux = series
             .aux
             .iter()
-            .map(|column| column.take(&only_rows))
+            .map(|column| column.take(&row_indices))
             .collect::<Result<_, _>>()?;
-        Ok(Series {
+        Ok(GroupSeries {
             times: self.times,
             values,
             aux,
         })
     }
 
-    fn linear(&self, series: &Series, buckets: &Buckets) -> Column {
+    fn interpolate_linear(&self, series: &GroupSeries, buckets: &TimeBuckets) -> Column {
         let mut out = ColumnBuilder::new(series.values.data_type());
         // Rows without a value count as gaps, but are not filled.
         let has_value = |row: &usize| !series.values.is_null(*row);
         // The last value before the gap, the first row not yet searched for it, and the next value.
-        let (mut before, mut seen, mut after) = (None, 0, 0);
+        let (mut before, mut search_start, mut after) = (None, 0, 0);
         for ((time, row), gap) in self.times.iter().zip(&self.rows).zip(&self.gaps) {
             if !gap {
                 out.push(&series.values.value(*row));
                 continue;
             }
-            while seen < *row {
-                before = Some(seen).filter(has_value).or(before);
-                seen += 1;
+            while search_start < *row {
+                before = Some(search_start).filter(has_value).or(before);
+                search_start += 1;
             }
             after = (after.max(*row)..series.times.len())
                 .find(has_value)
@@ -184,35 +193,37 @@ impl Plan {
                 out.push(&Value::Null);
                 continue;
             };
-            let position = Position {
-                at: buckets.position(*time),
+            let position = GapPosition {
+                current: buckets.position(*time),
                 before: buckets.position(series.times[before]),
                 after: buckets.position(series.times[after]),
             };
-            out.push(&position.between(&series.values.value(before), &series.values.value(after)));
+            out.push(
+                &position.interpolate(&series.values.value(before), &series.values.value(after)),
+            );
         }
         out.finish()
     }
 }
 
 /// Times as a number of buckets since 1970.
-struct Position {
-    at: i64,
+struct GapPosition {
+    current: i64,
     before: i64,
     after: i64,
 }
 
-impl Position {
-    fn between(&self, before: &Value, after: &Value) -> Value {
+impl GapPosition {
+    fn interpolate(&self, before: &Value, after: &Value) -> Value {
         let span = (self.after - self.before) as f64;
-        let into = (self.at - self.before) as f64;
+        let offset = (self.current - self.before) as f64;
         match (before, after) {
-            (Value::Float(a), Value::Float(b)) => Value::Float((b - a) / span * into + a),
+            (Value::Float(a), Value::Float(b)) => Value::Float((b - a) / span * offset + a),
             (Value::Integer(a), Value::Integer(b)) => {
-                Value::Integer((b.wrapping_sub(*a) as f64 / span * into + *a as f64) as i64)
+                Value::Integer((b.wrapping_sub(*a) as f64 / span * offset + *a as f64) as i64)
             }
             (Value::Unsigned(a), Value::Unsigned(b)) => {
-                Value::Unsigned((b.wrapping_sub(*a) as f64 / span * into + *a as f64) as u64)
+                Value::Unsigned((b.wrapping_sub(*a) as f64 / span * offset + *a as f64) as u64)
             }
             _ => Value::Null,
         }
@@ -238,7 +249,7 @@ pub fn replace_nulls(column: &Column, value: &Value) -> Column {
 
 /// Fills the nulls in the columns of a result: with the number of `fill(n)`, or with `fill(previous)` the value of the
 /// previous row. Otherwise they stay null.
-pub fn default_nulls(column: Column, fill: Fill) -> Result<Column, QueryError> {
+pub fn fill_nulls(column: Column, fill: Fill) -> Result<Column, QueryError> {
     if column.null_count() == 0 {
         return Ok(column);
     }
@@ -248,10 +259,10 @@ pub fn default_nulls(column: Column, fill: Fill) -> Result<Column, QueryError> {
             Ok(match column.data_type() {
                 // The number is shown even in a column of strings.
                 Some(DataType::String | DataType::Tag | DataType::Boolean) => {
-                    column.mixed_with(&number(n))
+                    column.fill_nulls_mixed(&fill_value(n))
                 }
-                Some(data_type) => replace_nulls(&column, &number(n).cast(data_type)),
-                None => replace_nulls(&column, &number(n)),
+                Some(data_type) => replace_nulls(&column, &fill_value(n).cast(data_type)),
+                None => replace_nulls(&column, &fill_value(n)),
             })
         }
         Fill::Previous => {

@@ -4,18 +4,18 @@
 use influxql::ast::Fill;
 
 use super::SelectScope;
-use super::call::{Group, Grouping, Leaf, Node, evaluate_leaves};
+use super::call::{CallNode, GroupValues, Grouping, LeafCall, evaluate_leaves};
 use super::source::{ScanContext, tables_by_name};
-use crate::aggregate::Function;
+use crate::aggregate::ReduceFunction;
 use crate::error::QueryError;
-use crate::plan::{Select, Source};
+use crate::plan::{PlanSource, SelectPlan};
 use crate::scan::TimeBounds;
-use crate::window::{Buckets, MAX_TIME, MIN_TIME};
+use crate::window::{MAX_TIME, MIN_TIME, TimeBuckets};
 
 /// With more buckets than this, reading all rows is about as fast.
 const BUCKETS_MAX: u64 = 1_000;
 /// The whole range must be this many times longer than the buckets shown; otherwise all rows are read at once.
-const WORTH: i128 = 4;
+const MIN_RANGE_RATIO: i128 = 4;
 
 /// The values of the buckets shown; `None` if they cannot be computed without reading all rows.
 ///
@@ -25,73 +25,78 @@ const WORTH: i128 = 4;
 ///
 /// # Errors
 /// As the scans.
-pub fn groups(
-    select: &Select,
+pub fn compute_groups(
+    select: &SelectPlan,
     scope: &SelectScope,
-    nodes: &[Node],
-    leaves: &[Leaf],
+    nodes: &[CallNode],
+    leaves: &[LeafCall],
     grouping: &Grouping,
     scans: &ScanContext<'_>,
-) -> Result<Option<Vec<Group>>, QueryError> {
-    let stands_alone = |node: &Node| matches!(node, Node::Bucket { input, .. } if matches!(**input, Node::Leaf(_)));
-    let is_table = |source: &Source| matches!(source, Source::Table(_));
+) -> Result<Option<Vec<GroupValues>>, QueryError> {
+    let is_independent = |node: &CallNode| matches!(node, CallNode::Bucket { input, .. } if matches!(**input, CallNode::Leaf(_)));
+    let is_table = |source: &PlanSource| matches!(source, PlanSource::Table(_));
     if select.limit == 0
         || !scope.dimensions.is_empty()
         || !matches!(scope.fill, Fill::None | Fill::Null | Fill::Number(_))
-        || !nodes.iter().all(stands_alone)
-        || !leaves.iter().all(|leaf| always_has_a_value(&leaf.function))
+        || !nodes.iter().all(is_independent)
+        || !leaves.iter().all(|leaf| always_has_value(&leaf.function))
         || !select.sources.iter().all(is_table)
     {
         return Ok(None);
     }
-    let shown = select.offset.saturating_add(select.limit);
+    let bucket_count = select.offset.saturating_add(select.limit);
     let Some(buckets) = leaves.first().map(|leaf| &leaf.buckets) else {
         return Ok(None);
     };
-    let begins = buckets.time.min > MIN_TIME;
-    let Some(time) = narrowed(buckets, shown) else {
+    let has_start = buckets.time.min > MIN_TIME;
+    let Some(time) = narrow_time_range(buckets, bucket_count) else {
         return Ok(None);
     };
-    let narrow = |leaf: &Leaf| Leaf {
-        buckets: Buckets {
+    let narrow = |leaf: &LeafCall| LeafCall {
+        buckets: TimeBuckets {
             time,
             ..leaf.buckets
         },
         ..leaf.clone()
     };
-    let leaves: Vec<Leaf> = leaves.iter().map(narrow).collect();
+    let leaves: Vec<LeafCall> = leaves.iter().map(narrow).collect();
     let groups = evaluate_leaves(select, &leaves, &[], grouping, scans)?;
-    let groups = groups.collect::<Result<Vec<Group>, _>>()?;
-    let values = match scope.fill {
-        Fill::Null | Fill::Number(_) if begins => 1,
+    let groups = groups.collect::<Result<Vec<GroupValues>, _>>()?;
+    let min_values = match scope.fill {
+        Fill::Null | Fill::Number(_) if has_start => 1,
         // Empty buckets are shown from the first point on, which may lie before the time range read here.
-        _ => usize::try_from(shown).unwrap_or(usize::MAX),
+        _ => usize::try_from(bucket_count).unwrap_or(usize::MAX),
     };
-    let is_told = |group: &Group| group.leaves.iter().all(|leaf| leaf.times.len() >= values);
+    let is_complete = |group: &GroupValues| {
+        group
+            .leaves
+            .iter()
+            .all(|leaf| leaf.times.len() >= min_values)
+    };
     let measurements = tables_by_name(select, true).len();
-    let are_told = groups.len() == measurements && groups.iter().all(is_told);
-    Ok((are_told || scans.reader.only_plans()).then_some(groups))
+    let all_complete = groups.len() == measurements && groups.iter().all(is_complete);
+    Ok((all_complete || scans.reader.is_plan_only()).then_some(groups))
 }
 
 /// Returns true if the function has a value in every bucket in which the field has one.
-fn always_has_a_value(function: &Function) -> bool {
+fn always_has_value(function: &ReduceFunction) -> bool {
     matches!(
         function,
-        Function::Count
-            | Function::CountDistinct
-            | Function::Sum
-            | Function::Mean
-            | Function::Median
-            | Function::Min
-            | Function::Max
-            | Function::First
-            | Function::Last
-            | Function::Spread
+        ReduceFunction::Count
+            | ReduceFunction::CountDistinct
+            | ReduceFunction::Sum
+            | ReduceFunction::Mean
+            | ReduceFunction::Median
+            | ReduceFunction::Min
+            | ReduceFunction::Max
+            | ReduceFunction::First
+            | ReduceFunction::Last
+            | ReduceFunction::Spread
     )
 }
 
 /// The time range of the first `count` buckets in the statement's order; `None` if that is a large part of all buckets.
-fn narrowed(buckets: &Buckets, count: u64) -> Option<TimeBounds> {
+fn narrow_time_range(buckets: &TimeBuckets, count: u64) -> Option<TimeBounds> {
     let TimeBounds { min, max } = buckets.time;
     let (first, is_open) = match buckets.ascending {
         true => (min, min <= MIN_TIME),
@@ -114,15 +119,15 @@ fn narrowed(buckets: &Buckets, count: u64) -> Option<TimeBounds> {
         },
     };
     let length = |time: TimeBounds| i128::from(time.max) - i128::from(time.min);
-    (length(time) * WORTH <= length(buckets.time)).then_some(time)
+    (length(time) * MIN_RANGE_RATIO <= length(buckets.time)).then_some(time)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn buckets(ascending: bool, min: i64, max: i64) -> Buckets {
-        Buckets {
+    fn buckets(ascending: bool, min: i64, max: i64) -> TimeBuckets {
+        TimeBuckets {
             every: 10,
             offset: 3,
             months: 0,
@@ -133,9 +138,9 @@ mod tests {
     }
 
     #[test]
-    fn the_first_buckets_are_whole_and_within_the_range() {
+    fn narrowed_range_covers_first_buckets_within_bounds() {
         let time = |ascending, min, max, count| {
-            narrowed(&buckets(ascending, min, max), count).map(|time| (time.min, time.max))
+            narrow_time_range(&buckets(ascending, min, max), count).map(|time| (time.min, time.max))
         };
         // Buckets begin at 3, 13 and so on.
         assert_eq!(time(true, 5, 1_000, 1), Some((5, 12)));

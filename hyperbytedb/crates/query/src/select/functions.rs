@@ -3,23 +3,23 @@
 use influxql::Interval;
 use influxql::ast::{DataType, Expr, Fill, FillNumber};
 
-use super::call::{Leaf, Node};
-use super::source::Want;
-use crate::aggregate::Function;
+use super::call::{CallNode, LeafCall};
+use super::source::ColumnRequest;
+use crate::aggregate::ReduceFunction;
 use crate::distinct::DistinctList;
 use crate::error::QueryError;
 use crate::expression::{call_type, expression_type};
 use crate::scan::{Percent, TimeBounds};
-use crate::transform::{Average, Transform, Warmup};
-use crate::window::Buckets;
+use crate::transform::{AverageFunction, Transform, Warmup};
+use crate::window::TimeBuckets;
 
 /// Builds the evaluation steps for the calls of one statement.
-pub struct Builder {
-    pub leaves: DistinctList<Leaf>,
+pub struct CallBuilder {
+    pub leaves: DistinctList<LeafCall>,
     /// The companion columns, where `top(f, tag, n)` finds its tags.
-    pub aux: Vec<Want>,
+    pub aux: Vec<ColumnRequest>,
     /// True if the only call is a selector, which returns the time of its point.
-    pub selector: bool,
+    pub is_lone_selector: bool,
     pub fill: Fill,
     pub timezone: Option<chrono_tz::Tz>,
     pub interval: Option<Interval>,
@@ -30,27 +30,27 @@ fn invalid(text: String) -> QueryError {
     QueryError::Invalid(text)
 }
 
-fn integer(args: &[Expr], place: usize) -> Option<i64> {
-    match args.get(place) {
+fn integer_arg(args: &[Expr], index: usize) -> Option<i64> {
+    match args.get(index) {
         Some(Expr::Integer(v)) => Some(*v),
         _ => None,
     }
 }
 
-fn count(args: &[Expr], place: usize) -> usize {
-    integer(args, place)
+fn count_arg(args: &[Expr], index: usize) -> usize {
+    integer_arg(args, index)
         .and_then(|v| usize::try_from(v).ok())
         .unwrap_or(0)
 }
 
-fn type_of(expr: &Expr) -> Result<Option<DataType>, QueryError> {
+fn argument_type(expr: &Expr) -> Result<Option<DataType>, QueryError> {
     expression_type(expr, &|_, cast| cast)
 }
 
-impl Builder {
-    fn buckets(&self, time: TimeBounds) -> Buckets {
+impl CallBuilder {
+    fn buckets(&self, time: TimeBounds) -> TimeBuckets {
         let interval = self.interval;
-        Buckets {
+        TimeBuckets {
             every: interval.map_or(0, |i| i.every),
             offset: interval.map_or(0, |i| i.offset),
             months: interval.map_or(0, |i| i.months),
@@ -60,65 +60,69 @@ impl Builder {
         }
     }
 
-    fn leaf(
+    fn build_leaf(
         &mut self,
-        function: Function,
+        function: ReduceFunction,
         input: &Expr,
         time: TimeBounds,
-    ) -> Result<Node, QueryError> {
+    ) -> Result<CallNode, QueryError> {
         let Expr::VarRef { name, cast } = input else {
             return Err(invalid(format!("invalid expression type: {input}")));
         };
         function.check_type(*cast)?;
-        let leaf = Leaf {
+        let leaf = LeafCall {
             function,
-            input: Want {
+            input: ColumnRequest {
                 name: name.clone(),
                 data_type: *cast,
                 hidden: false,
             },
             buckets: self.buckets(time),
         };
-        Ok(Node::Leaf(self.leaves.insert(leaf)))
+        Ok(CallNode::Leaf(self.leaves.insert(leaf)))
     }
 
     /// Builds the steps of a call over the rows in a time range.
     ///
     /// # Errors
     /// [`QueryError::Invalid`] for unknown functions and for functions that do not accept the type of their argument.
-    pub fn call(&mut self, call: &Expr, time: TimeBounds) -> Result<Node, QueryError> {
-        let Expr::Call { name, args } = call else {
-            return self.leaf(Function::Rows, call, time);
+    pub fn build_call(
+        &mut self,
+        build_call: &Expr,
+        time: TimeBounds,
+    ) -> Result<CallNode, QueryError> {
+        let Expr::Call { name, args } = build_call else {
+            return self.build_leaf(ReduceFunction::Rows, build_call, time);
         };
         let Some(first) = args.first() else {
             return Err(invalid(format!("undefined function {name}()")));
         };
         match name.as_str() {
             "distinct" => {
-                let input = self.leaf(Function::Distinct, first, time)?;
-                Ok(self.bucketed(input, None, time))
+                let input = self.build_leaf(ReduceFunction::Distinct, first, time)?;
+                Ok(self.wrap_in_buckets(input, None, time))
             }
-            "sample" => self.leaf(Function::Sample(count(args, 1)), first, time),
+            "sample" => self.build_leaf(ReduceFunction::Sample(count_arg(args, 1)), first, time),
             "top" | "bottom" => {
-                let function = self.top(name == "bottom", args);
-                self.leaf(function, first, time)
+                let function = self.top_function(name == "bottom", args);
+                self.build_leaf(function, first, time)
             }
             "count" => {
                 let input = match first {
                     Expr::Call { name, args } if name == "distinct" && args.len() == 1 => {
-                        self.leaf(Function::CountDistinct, &args[0], time)?
+                        self.build_leaf(ReduceFunction::CountDistinct, &args[0], time)?
                     }
-                    Expr::Call { .. } => Node::Count {
-                        input: Box::new(self.call(first, time)?),
+                    Expr::Call { .. } => CallNode::Count {
+                        input: Box::new(self.build_call(first, time)?),
                         buckets: self.buckets(time),
                     },
-                    _ => self.leaf(Function::Count, first, time)?,
+                    _ => self.build_leaf(ReduceFunction::Count, first, time)?,
                 };
                 let fill = match self.fill {
                     Fill::Null => Fill::Number(FillNumber::Integer(0)),
                     other => other,
                 };
-                Ok(self.aggregated(input, fill, time))
+                Ok(self.wrap_aggregate(input, fill, time))
             }
             // InfluxDB estimates this number from a sketch, which is the only use of `sum_hll()`.
             "count_hll" => {
@@ -126,62 +130,62 @@ impl Builder {
                     return Err(invalid(format!("undefined function {name}()")));
                 };
                 let field = args.first().unwrap_or(first);
-                let input = self.leaf(Function::CountDistinct, field, time)?;
-                Ok(self.aggregated(input, self.fill, time))
+                let input = self.build_leaf(ReduceFunction::CountDistinct, field, time)?;
+                Ok(self.wrap_aggregate(input, self.fill, time))
             }
-            _ => match aggregate(name, args) {
+            _ => match parse_aggregate(name, args) {
                 Some(function) => {
-                    let input = self.leaf(function, first, time)?;
-                    Ok(self.aggregated(input, self.fill, time))
+                    let input = self.build_leaf(function, first, time)?;
+                    Ok(self.wrap_aggregate(input, self.fill, time))
                 }
-                None => self.transform(name, args, time),
+                None => self.build_transform(name, args, time),
             },
         }
     }
 
     /// Wraps the input in a bucket step. A selector on its own keeps the times of its points unless there are buckets.
-    fn aggregated(&self, input: Node, fill: Fill, time: TimeBounds) -> Node {
-        if self.selector && self.interval.is_none() {
+    fn wrap_aggregate(&self, input: CallNode, fill: Fill, time: TimeBounds) -> CallNode {
+        if self.is_lone_selector && self.interval.is_none() {
             return input;
         }
         let fill = (self.interval.is_some() && fill != Fill::None).then_some(fill);
-        self.bucketed(input, fill, time)
+        self.wrap_in_buckets(input, fill, time)
     }
 
-    fn bucketed(&self, input: Node, fill: Option<Fill>, time: TimeBounds) -> Node {
-        Node::Bucket {
+    fn wrap_in_buckets(&self, input: CallNode, fill: Option<Fill>, time: TimeBounds) -> CallNode {
+        CallNode::Bucket {
             input: Box::new(input),
             fill,
             buckets: self.buckets(time),
         }
     }
 
-    fn top(&self, bottom: bool, args: &[Expr]) -> Function {
+    fn top_function(&self, bottom: bool, args: &[Expr]) -> ReduceFunction {
         // As in InfluxDB, only tags keep values apart; fields among the arguments do not.
         let tags = args.iter().skip(1).filter_map(|arg| match arg {
             Expr::VarRef {
                 name,
                 cast: Some(DataType::Tag),
-            } => self.aux.iter().position(|want| want.name == *name),
+            } => self.aux.iter().position(|column| column.name == *name),
             Expr::VarRef { name, cast: None } => {
-                let hidden = Want::hidden(name);
-                self.aux.iter().position(|want| *want == hidden)
+                let hidden = ColumnRequest::hidden(name);
+                self.aux.iter().position(|column| *column == hidden)
             }
             _ => None,
         });
-        Function::Top {
-            n: count(args, args.len() - 1),
+        ReduceFunction::Top {
+            n: count_arg(args, args.len() - 1),
             bottom,
-            by: (args.len() > 2).then(|| tags.collect()),
+            by_columns: (args.len() > 2).then(|| tags.collect()),
         }
     }
 
-    fn transform(
+    fn build_transform(
         &mut self,
         name: &str,
         args: &[Expr],
         time: TimeBounds,
-    ) -> Result<Node, QueryError> {
+    ) -> Result<CallNode, QueryError> {
         let every = self.interval.map(|interval| interval.every);
         let unit = |default: i64| match args.get(1) {
             Some(Expr::Duration(unit)) => *unit,
@@ -198,7 +202,7 @@ impl Builder {
             "difference" | "non_negative_difference" => Transform::Difference {
                 non_negative: name.starts_with("non_"),
             },
-            "moving_average" => Transform::MovingAverage(count(args, 1)),
+            "moving_average" => Transform::MovingAverage(count_arg(args, 1)),
             "elapsed" => Transform::Elapsed { unit: unit(1) },
             "cumulative_sum" => Transform::CumulativeSum,
             "integral" => Transform::Integral {
@@ -212,25 +216,25 @@ impl Builder {
                 )));
             }
             "holt_winters" | "holt_winters_with_fit" => Transform::HoltWinters {
-                horizon: count(args, 1),
-                season: count(args, 2),
+                horizon: count_arg(args, 1),
+                season: count_arg(args, 2),
                 fit: name.ends_with("_fit"),
                 every: every.unwrap_or(0),
             },
-            _ => Transform::Average(average(name, args)?),
+            _ => Transform::Average(parse_average(name, args)?),
         };
-        let looks_back = !matches!(
+        let needs_previous_bucket = !matches!(
             transform,
             Transform::CumulativeSum | Transform::Integral { .. } | Transform::HoltWinters { .. }
         );
         let input_time = match self.interval {
-            Some(_) if looks_back => self.buckets(time).with_one_more(),
+            Some(_) if needs_previous_bucket => self.buckets(time).with_previous_bucket(),
             _ => time,
         };
         let argument = &args[0];
-        transform.check_type(type_of(argument)?)?;
-        let input = self.call(argument, input_time)?;
-        Ok(Node::Transform {
+        transform.check_type(argument_type(argument)?)?;
+        let input = self.build_call(argument, input_time)?;
+        Ok(CallNode::Transform {
             input: Box::new(input),
             transform,
             buckets: self.buckets(time),
@@ -238,19 +242,19 @@ impl Builder {
     }
 }
 
-fn aggregate(name: &str, args: &[Expr]) -> Option<Function> {
+fn parse_aggregate(name: &str, args: &[Expr]) -> Option<ReduceFunction> {
     Some(match name {
-        "sum" => Function::Sum,
-        "mean" => Function::Mean,
-        "min" => Function::Min,
-        "max" => Function::Max,
-        "first" => Function::First,
-        "last" => Function::Last,
-        "spread" => Function::Spread,
-        "median" => Function::Median,
-        "mode" => Function::Mode,
-        "stddev" => Function::Stddev,
-        "percentile" => Function::Percentile(Percent::new(match args.get(1) {
+        "sum" => ReduceFunction::Sum,
+        "mean" => ReduceFunction::Mean,
+        "min" => ReduceFunction::Min,
+        "max" => ReduceFunction::Max,
+        "first" => ReduceFunction::First,
+        "last" => ReduceFunction::Last,
+        "spread" => ReduceFunction::Spread,
+        "median" => ReduceFunction::Median,
+        "mode" => ReduceFunction::Mode,
+        "stddev" => ReduceFunction::Stddev,
+        "percentile" => ReduceFunction::Percentile(Percent::new(match args.get(1) {
             Some(Expr::Integer(v)) => *v as f64,
             Some(Expr::Number(v)) => *v,
             _ => return None,
@@ -259,20 +263,20 @@ fn aggregate(name: &str, args: &[Expr]) -> Option<Function> {
     })
 }
 
-fn average(name: &str, args: &[Expr]) -> Result<Average, QueryError> {
-    let kind =
-        Average::kind(name).ok_or_else(|| invalid(format!("undefined function {name}()")))?;
-    let chande = name == "chande_momentum_oscillator";
+fn parse_average(name: &str, args: &[Expr]) -> Result<AverageFunction, QueryError> {
+    let kind = AverageFunction::parse_kind(name)
+        .ok_or_else(|| invalid(format!("undefined function {name}()")))?;
+    let is_chande = name == "chande_momentum_oscillator";
     let warmup = match args.get(3) {
         Some(Expr::String(text)) if text == "simple" => Warmup::Simple,
         Some(Expr::String(text)) if text == "none" => Warmup::None,
-        None if chande => Warmup::None,
+        None if is_chande => Warmup::None,
         _ => Warmup::Exponential,
     };
-    Ok(Average {
+    Ok(AverageFunction {
         kind,
-        period: count(args, 1),
-        hold: integer(args, 2).and_then(|hold| usize::try_from(hold).ok()),
+        period: count_arg(args, 1),
+        hold_period: integer_arg(args, 2).and_then(|hold| usize::try_from(hold).ok()),
         warmup,
     })
 }
@@ -293,9 +297,12 @@ pub fn is_selector(call: &Expr) -> bool {
 pub fn result_type(call: &Expr) -> Result<Option<DataType>, QueryError> {
     match call {
         Expr::Call { name, args } => {
-            let args = args.iter().map(type_of).collect::<Result<Vec<_>, _>>()?;
+            let args = args
+                .iter()
+                .map(argument_type)
+                .collect::<Result<Vec<_>, _>>()?;
             call_type(name, &args)
         }
-        other => type_of(other),
+        other => argument_type(other),
     }
 }

@@ -4,64 +4,64 @@ use std::sync::Arc;
 
 use influxql::ast::{DataType, Expr, Fill};
 
-use super::fill::{default_nulls, replace_nulls};
-use super::source::{self, Request, ScanContext};
+use super::fill::{fill_nulls, replace_nulls};
+use super::source::{self, RowRequest, ScanContext};
 use super::{SelectScope, references};
 use crate::blocks::{Block, Blocks, GroupKey};
 use crate::error::QueryError;
 use crate::expression::Expression;
 use crate::expression::column::Column;
 use crate::expression::value::Value;
-use crate::plan::{Select, Source};
+use crate::plan::{PlanSource, SelectPlan};
 
-pub(super) fn rows<'a>(
-    select: &Select,
+pub(super) fn run_raw<'a>(
+    select: &SelectPlan,
     scope: &SelectScope,
     scans: &ScanContext<'a>,
 ) -> Result<Blocks<'a>, QueryError> {
     let expressions: Vec<Expr> = select.fields.iter().map(|item| item.expr.clone()).collect();
-    let wants = references(&expressions, false);
-    if wants.iter().all(|want| want.data_type.is_none()) {
+    let requested = references(&expressions, false);
+    if requested.iter().all(|column| column.data_type.is_none()) {
         return Ok(Box::new(std::iter::empty()));
     }
     let outputs: Vec<Expression> = expressions
         .iter()
         .map(|expr| {
             Expression::select(expr, &mut |name, cast| {
-                wants.find(name, |want| want.data_type == cast)
+                requested.find(name, |column| column.data_type == cast)
             })
         })
         .collect::<Result<_, _>>()?;
     let tables_only = select
         .sources
         .iter()
-        .all(|source| matches!(source, Source::Table(_)));
-    let most = match select.limit {
+        .all(|source| matches!(source, PlanSource::Table(_)));
+    let max_rows = match select.limit {
         0 => None,
         limit => Some(limit.saturating_add(select.offset)),
     };
-    let types: Vec<Option<DataType>> = wants.iter().map(|want| want.data_type).collect();
-    let request = Request {
-        wants: wants.into_vec(),
+    let types: Vec<Option<DataType>> = requested.iter().map(|column| column.data_type).collect();
+    let request = RowRequest {
+        columns: requested.into_vec(),
         dimensions: scope.dimensions.clone(),
         time: scope.time,
         ascending: scope.ascending,
-        limit: most.filter(|_| tables_only),
+        limit: max_rows.filter(|_| tables_only),
         interval: scope.interval,
         keeps_types: true,
-        by_time: false,
-        best: None,
-        within: Vec::new(),
+        sorted_by_time: false,
+        top_n: None,
+        bounded_columns: Vec::new(),
     };
-    let input = source::rows(select, &request, scans)?;
-    let mut limit = Limit::new(select.limit, select.offset);
-    let mut defaults = Defaults::new(scope.fill, types);
+    let input = source::read_rows(select, &request, scans)?;
+    let mut limit = GroupLimit::new(select.limit, select.offset);
+    let mut filler = NullFiller::new(scope.fill, types);
     Ok(Box::new(input.filter_map(move |block| {
         let block = block.and_then(|block| {
             let Some(block) = limit.apply(&block) else {
                 return Ok(None);
             };
-            let columns = defaults.apply(&block)?;
+            let columns = filler.apply(&block)?;
             let columns = outputs
                 .iter()
                 .map(|output| output.evaluate(&columns, block.len()))
@@ -73,52 +73,52 @@ pub(super) fn rows<'a>(
 }
 
 /// Applies `LIMIT` and `OFFSET` to each group.
-struct Limit {
+struct GroupLimit {
     limit: u64,
     offset: u64,
     key: Option<Arc<GroupKey>>,
-    seen: u64,
+    rows_seen: u64,
 }
 
-impl Limit {
-    fn new(limit: u64, offset: u64) -> Limit {
-        Limit {
+impl GroupLimit {
+    fn new(limit: u64, offset: u64) -> GroupLimit {
+        GroupLimit {
             limit: if limit == 0 { u64::MAX } else { limit },
             offset,
             key: None,
-            seen: 0,
+            rows_seen: 0,
         }
     }
 
     fn apply(&mut self, block: &Block) -> Option<Block> {
         if self.key.as_ref() != Some(&block.key) {
             self.key = Some(Arc::clone(&block.key));
-            self.seen = 0;
+            self.rows_seen = 0;
         }
         let rows = block.len() as u64;
-        let first = self.offset.saturating_sub(self.seen).min(rows);
+        let first = self.offset.saturating_sub(self.rows_seen).min(rows);
         let end = self.offset.saturating_add(self.limit);
-        let last = end.saturating_sub(self.seen).min(rows);
-        self.seen += rows;
+        let last = end.saturating_sub(self.rows_seen).min(rows);
+        self.rows_seen += rows;
         if first >= last {
             return None;
         }
-        let place = |row: u64| usize::try_from(row).unwrap_or(usize::MAX);
-        Some(block.slice(place(first), place(last - first)))
+        let to_usize = |row: u64| usize::try_from(row).unwrap_or(usize::MAX);
+        Some(block.slice(to_usize(first), to_usize(last - first)))
     }
 }
 
 /// Applies `fill(n)` and `fill(previous)` to the missing fields of rows.
-struct Defaults {
+struct NullFiller {
     fill: Fill,
     types: Vec<Option<DataType>>,
     key: Option<Arc<GroupKey>>,
     last: Vec<Value>,
 }
 
-impl Defaults {
-    fn new(fill: Fill, types: Vec<Option<DataType>>) -> Defaults {
-        Defaults {
+impl NullFiller {
+    fn new(fill: Fill, types: Vec<Option<DataType>>) -> NullFiller {
+        NullFiller {
             fill,
             last: vec![Value::Null; types.len()],
             types,
@@ -137,7 +137,7 @@ impl Defaults {
         let columns = block
             .columns
             .iter()
-            .map(|column| default_nulls(column.clone(), self.fill))
+            .map(|column| fill_nulls(column.clone(), self.fill))
             .collect::<Result<Vec<_>, _>>()?;
         if self.fill != Fill::Previous {
             return Ok(columns);

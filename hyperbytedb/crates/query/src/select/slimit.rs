@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::SelectScope;
-use super::source::{ScanContext, scanned};
+use super::source::{ScanContext, run_scan};
 use crate::blocks::{Blocks, GroupKey};
 use crate::error::QueryError;
-use crate::plan::filter::{Filter, for_table, of_tags};
-use crate::plan::{Select, Source, Table};
-use crate::scan::{Aggregate, AggregateFunction, FieldRef, Output, Scan};
+use crate::plan::filter::{TableFilter, for_table, tag_condition};
+use crate::plan::{PlanSource, SelectPlan, SourceTable};
+use crate::scan::{AggregateCall, AggregateFunction, FieldRef, Scan, ScanOutput};
 use crate::shard::shard_range;
 
 /// The groups that remain after `SLIMIT` and `SOFFSET`; `None` if all remain, or if the groups of a subquery are
@@ -19,7 +19,7 @@ use crate::shard::shard_range;
 /// shard groups of the range and whose tags match the condition, in the order of their encoded tags. Groups without
 /// values count too.
 pub(super) fn limited_groups(
-    select: &Select,
+    select: &SelectPlan,
     scope: &SelectScope,
     scans: &ScanContext<'_>,
 ) -> Result<Option<BTreeSet<GroupKey>>, QueryError> {
@@ -27,53 +27,61 @@ pub(super) fn limited_groups(
     if slimit == 0 && soffset == 0 {
         return Ok(None);
     }
-    let mut of_name: BTreeMap<String, BTreeSet<(Vec<u8>, GroupKey)>> = BTreeMap::new();
+    let mut groups_by_measurement: BTreeMap<String, BTreeSet<(Vec<u8>, GroupKey)>> =
+        BTreeMap::new();
     for source in &select.sources {
-        let Source::Table(table) = source else {
+        let PlanSource::Table(table) = source else {
             return Ok(None);
         };
-        let groups = of_name.entry(table.name.measurement.clone()).or_default();
-        for key in groups_of(table, select, scope, scans)? {
-            groups.insert((encoded(&scope.dimensions, &key.values), key));
+        let groups = groups_by_measurement
+            .entry(table.name.measurement.clone())
+            .or_default();
+        for key in table_groups(table, select, scope, scans)? {
+            groups.insert((group_sort_key(&scope.dimensions, &key.values), key));
         }
     }
-    let place = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
+    let to_usize = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
     // `SOFFSET` without `SLIMIT` returns nothing, as in InfluxDB.
-    let kept = of_name
+    let selected = groups_by_measurement
         .into_values()
-        .flat_map(|groups| groups.into_iter().skip(place(soffset)).take(place(slimit)))
+        .flat_map(|groups| {
+            groups
+                .into_iter()
+                .skip(to_usize(soffset))
+                .take(to_usize(slimit))
+        })
         .map(|(_, key)| key);
-    Ok(Some(kept.collect()))
+    Ok(Some(selected.collect()))
 }
 
 /// Keeps the blocks of the given groups, or of the groups that remain after `SLIMIT` and `SOFFSET`.
 pub(super) fn limit_groups<'a>(
-    select: &Select,
+    select: &SelectPlan,
     groups: Option<Arc<BTreeSet<GroupKey>>>,
     blocks: Blocks<'a>,
 ) -> Blocks<'a> {
     match groups {
-        None => with_rows(blocks, select.slimit, select.soffset, select.ascending),
-        Some(kept) => Box::new(blocks.filter(move |block| match block {
-            Ok(block) => kept.contains(&*block.key),
+        None => limit_non_empty_groups(blocks, select.slimit, select.soffset, select.ascending),
+        Some(selected) => Box::new(blocks.filter(move |block| match block {
+            Ok(block) => selected.contains(&*block.key),
             Err(_) => true,
         })),
     }
 }
 
 /// The groups of a table that have a point in the shard groups of the range.
-fn groups_of(
-    table: &Table,
-    select: &Select,
+fn table_groups(
+    table: &SourceTable,
+    select: &SelectPlan,
     scope: &SelectScope,
     scans: &ScanContext<'_>,
 ) -> Result<Vec<GroupKey>, QueryError> {
     let filter = match for_table(select.condition.as_ref(), &table.info)? {
-        Filter::Nothing => return Ok(Vec::new()),
-        Filter::All => None,
-        Filter::Where(expr) => of_tags(&expr),
+        TableFilter::Nothing => return Ok(Vec::new()),
+        TableFilter::All => None,
+        TableFilter::Where(expr) => tag_condition(&expr),
     };
-    let count = |(name, field_type): &(String, _)| Aggregate {
+    let count = |(name, field_type): &(String, _)| AggregateCall {
         function: AggregateFunction::Count,
         field: FieldRef {
             name: name.clone(),
@@ -81,7 +89,7 @@ fn groups_of(
         },
         with_time: false,
     };
-    let calls: Vec<Aggregate> = table.info.fields.iter().map(count).collect();
+    let calls: Vec<AggregateCall> = table.info.fields.iter().map(count).collect();
     if calls.is_empty() {
         return Ok(Vec::new());
     }
@@ -91,18 +99,18 @@ fn groups_of(
         filter,
         dimensions: scope.dimensions.clone(),
         descending: false,
-        output: Output::Aggregates {
+        output: ScanOutput::Aggregates {
             window: None,
             calls,
         },
     };
-    scanned(&scan, scans)?
+    run_scan(&scan, scans)?
         .map(|block| Ok((*block?.key).clone()))
         .collect()
 }
 
 /// The key by which InfluxDB sorts groups: the names of the group's tags, then their values.
-fn encoded(dimensions: &[String], values: &[String]) -> Vec<u8> {
+fn group_sort_key(dimensions: &[String], values: &[String]) -> Vec<u8> {
     let present = || {
         let pairs = dimensions.iter().zip(values);
         pairs.filter(|(_, value)| !value.is_empty())
@@ -115,7 +123,12 @@ fn encoded(dimensions: &[String], values: &[String]) -> Vec<u8> {
 }
 
 /// Applies `SLIMIT` and `SOFFSET` to the groups with rows, counted in ascending order even if the result is descending.
-fn with_rows(blocks: Blocks<'_>, slimit: u64, soffset: u64, ascending: bool) -> Blocks<'_> {
+fn limit_non_empty_groups(
+    blocks: Blocks<'_>,
+    slimit: u64,
+    soffset: u64,
+    ascending: bool,
+) -> Blocks<'_> {
     if slimit == 0 && soffset == 0 {
         return blocks;
     }
@@ -123,17 +136,17 @@ fn with_rows(blocks: Blocks<'_>, slimit: u64, soffset: u64, ascending: bool) -> 
         return first_groups(blocks, slimit, soffset);
     }
     let mut source = Some(blocks);
-    let mut rest = Vec::new().into_iter();
+    let mut output = Vec::new().into_iter();
     Box::new(std::iter::from_fn(move || {
         if let Some(blocks) = source.take() {
-            let mut all: Vec<_> = blocks.collect();
-            all.reverse();
-            let mut kept: Vec<_> =
-                first_groups(Box::new(all.into_iter()), slimit, soffset).collect();
-            kept.reverse();
-            rest = kept.into_iter();
+            let mut buffered: Vec<_> = blocks.collect();
+            buffered.reverse();
+            let mut selected: Vec<_> =
+                first_groups(Box::new(buffered.into_iter()), slimit, soffset).collect();
+            selected.reverse();
+            output = selected.into_iter();
         }
-        rest.next()
+        output.next()
     }))
 }
 
@@ -157,9 +170,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups_with_a_tag_sort_by_its_name_first() {
+    fn groups_sort_by_tag_names_before_values() {
         let dimensions = ["dc".to_owned(), "host".to_owned()];
-        let key = |dc: &str, host: &str| encoded(&dimensions, &[dc.to_owned(), host.to_owned()]);
+        let key =
+            |dc: &str, host: &str| group_sort_key(&dimensions, &[dc.to_owned(), host.to_owned()]);
         assert_eq!(key("", ""), b"");
         assert_eq!(key("", "a"), b"host|a");
         assert_eq!(key("x", "b"), b"dc|host|x|b");

@@ -9,29 +9,29 @@ use influxql::Interval;
 use influxql::ast::{DataType, Expr};
 
 use super::subquery_rows;
-use crate::blocks::{Block, Blocks, GroupKey, Merge, reverse_groups};
-use crate::budget::Budget;
+use crate::blocks::{Block, BlockMerger, Blocks, GroupKey, reverse_groups};
 use crate::context::QueryContext;
 use crate::distinct::{DistinctList, Named};
 use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::expression::column_type;
 use crate::expression::value::Value;
-use crate::plan::filter::{Filter, for_table};
-use crate::plan::{Select, Source, Table};
-use crate::scan::{Batches, Best, FieldRef, FieldType, Output, Reader, Scan, TimeBounds};
+use crate::memory_budget::MemoryBudget;
+use crate::plan::filter::{TableFilter, for_table};
+use crate::plan::{PlanSource, SelectPlan, SourceTable};
+use crate::scan::{Batches, FieldRef, FieldType, Scan, ScanOutput, ScanReader, TimeBounds, TopN};
 
 /// The context that all steps of a statement share.
 #[derive(Clone)]
 pub struct ScanContext<'a> {
-    pub reader: &'a dyn Reader,
+    pub reader: &'a dyn ScanReader,
     pub context: &'a QueryContext,
-    pub budget: Budget,
+    pub budget: MemoryBudget,
 }
 
 /// A column requested from every source.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Want {
+pub struct ColumnRequest {
     pub name: String,
     /// `None` if no source has the column.
     pub data_type: Option<DataType>,
@@ -39,13 +39,13 @@ pub struct Want {
     pub hidden: bool,
 }
 
-impl Named for Want {
+impl Named for ColumnRequest {
     fn name(&self) -> &str {
         &self.name
     }
 }
 
-impl Want {
+impl ColumnRequest {
     /// A tag that only groups the rows of subqueries.
     pub fn hidden(name: &str) -> Self {
         Self {
@@ -58,8 +58,8 @@ impl Want {
 
 /// The rows requested from the sources.
 #[derive(Debug, Clone)]
-pub struct Request {
-    pub wants: Vec<Want>,
+pub struct RowRequest {
+    pub columns: Vec<ColumnRequest>,
     /// The keys to group by, sorted.
     pub dimensions: Vec<String>,
     pub time: TimeBounds,
@@ -72,17 +72,17 @@ pub struct Request {
     /// under one name.
     pub keeps_types: bool,
     /// True if the rows of each group must be sorted by time even if a subquery orders them otherwise.
-    pub by_time: bool,
+    pub sorted_by_time: bool,
     /// Indices of requested columns. The first value of a subquery outside `time` ends such a column for all groups.
-    pub within: Vec<usize>,
-    /// Allows tables to return only these rows. The field is an index into `wants`.
-    pub best: Option<Best>,
+    pub bounded_columns: Vec<usize>,
+    /// Allows tables to return only these rows. The field is an index into `columns`.
+    pub top_n: Option<TopN>,
 }
 
 /// The rows of all sources of a statement that match its condition.
-pub fn rows<'a>(
-    select: &Select,
-    request: &Request,
+pub fn read_rows<'a>(
+    select: &SelectPlan,
+    request: &RowRequest,
     scans: &ScanContext<'a>,
 ) -> Result<Blocks<'a>, QueryError> {
     let mut inputs = Vec::new();
@@ -91,7 +91,7 @@ pub fn rows<'a>(
         inputs.push(table_rows(tables, select.condition.clone(), request, scans));
     }
     for source in &select.sources {
-        if let Source::Subquery(inner) = source {
+        if let PlanSource::Subquery(inner) = source {
             inputs.push(subquery_rows(
                 inner,
                 select.condition.as_ref(),
@@ -102,25 +102,25 @@ pub fn rows<'a>(
     }
     Ok(match inputs.len() {
         1 => inputs.remove(0),
-        _ => Box::new(Merge::new(inputs, request.ascending, &scans.budget)),
+        _ => Box::new(BlockMerger::new(inputs, request.ascending, &scans.budget)),
     })
 }
 
 /// The tables sorted and grouped by the name of their measurement.
-pub fn tables_by_name(select: &Select, ascending: bool) -> Vec<Vec<Table>> {
-    let mut tables: Vec<Table> = select
+pub fn tables_by_name(select: &SelectPlan, ascending: bool) -> Vec<Vec<SourceTable>> {
+    let mut tables: Vec<SourceTable> = select
         .sources
         .iter()
         .filter_map(|source| match source {
-            Source::Table(table) => Some(table.clone()),
-            Source::Subquery(_) => None,
+            PlanSource::Table(table) => Some(table.clone()),
+            PlanSource::Subquery(_) => None,
         })
         .collect();
     tables.sort_by(|a, b| a.name.measurement.cmp(&b.name.measurement));
     if !ascending {
         tables.reverse();
     }
-    let mut groups: Vec<Vec<Table>> = Vec::new();
+    let mut groups: Vec<Vec<SourceTable>> = Vec::new();
     for table in tables {
         match groups.last_mut() {
             Some(group) if group[0].name.measurement == table.name.measurement => group.push(table),
@@ -132,17 +132,17 @@ pub fn tables_by_name(select: &Select, ascending: bool) -> Vec<Vec<Table>> {
 
 /// Reads one measurement after another. Each scan starts when the previous one has been read.
 fn table_rows<'a>(
-    tables: Vec<Vec<Table>>,
+    tables: Vec<Vec<SourceTable>>,
     condition: Option<Expr>,
-    request: &Request,
+    request: &RowRequest,
     scans: &ScanContext<'a>,
 ) -> Blocks<'a> {
     let scans = scans.clone();
     let request = request.clone();
-    let open = move |group: Vec<Table>| -> Blocks<'a> {
+    let open = move |group: Vec<SourceTable>| -> Blocks<'a> {
         let mut inputs: Vec<Blocks<'a>> = Vec::new();
         for table in &group {
-            match one_table(table, condition.as_ref(), &request, &scans) {
+            match scan_table(table, condition.as_ref(), &request, &scans) {
                 Ok(Some(blocks)) => inputs.push(blocks),
                 Ok(None) => {}
                 Err(error) => inputs.push(Box::new(std::iter::once(Err(error)))),
@@ -151,7 +151,7 @@ fn table_rows<'a>(
         if inputs.len() == 1 {
             inputs.remove(0)
         } else {
-            Box::new(Merge::new(inputs, request.ascending, &scans.budget))
+            Box::new(BlockMerger::new(inputs, request.ascending, &scans.budget))
         }
     };
     Box::new(tables.into_iter().flat_map(open))
@@ -159,19 +159,23 @@ fn table_rows<'a>(
 
 /// The field to read from a table for a requested type. The values may still need a cast: floats, for example, are
 /// always read as floats.
-pub fn readable(table: &Table, name: &str, wanted: DataType) -> Option<FieldRef> {
+pub fn readable_field(
+    table: &SourceTable,
+    name: &str,
+    requested_type: DataType,
+) -> Option<FieldRef> {
     let stored = table.info.field_type(name)?;
-    let numeric = |t| matches!(t, DataType::Float | DataType::Integer | DataType::Unsigned);
+    let is_numeric = |t| matches!(t, DataType::Float | DataType::Integer | DataType::Unsigned);
     let stored_type = column_type(stored);
-    let field_type = match wanted {
+    let field_type = match requested_type {
         DataType::AnyField => stored,
-        _ if stored_type == wanted => stored,
+        _ if stored_type == requested_type => stored,
         DataType::Integer | DataType::Unsigned if stored_type == DataType::Float => stored,
-        DataType::Float if numeric(stored_type) => FieldType::Float,
-        DataType::Integer if numeric(stored_type) => FieldType::Integer,
-        DataType::Unsigned if numeric(stored_type) => FieldType::Unsigned,
-        DataType::String if table.info.has_also(name, wanted) => FieldType::String,
-        DataType::Boolean if table.info.has_also(name, wanted) => FieldType::Boolean,
+        DataType::Float if is_numeric(stored_type) => FieldType::Float,
+        DataType::Integer if is_numeric(stored_type) => FieldType::Integer,
+        DataType::Unsigned if is_numeric(stored_type) => FieldType::Unsigned,
+        DataType::String if table.info.has_other_type(name, requested_type) => FieldType::String,
+        DataType::Boolean if table.info.has_other_type(name, requested_type) => FieldType::Boolean,
         _ => return None,
     };
     Some(FieldRef {
@@ -181,32 +185,32 @@ pub fn readable(table: &Table, name: &str, wanted: DataType) -> Option<FieldRef>
 }
 
 /// The origin of a requested column.
-enum Origin {
+enum ColumnOrigin {
     Scanned(usize),
     Dimension(usize),
     Missing,
 }
 
-fn one_table<'a>(
-    table: &Table,
+fn scan_table<'a>(
+    table: &SourceTable,
     condition: Option<&Expr>,
-    request: &Request,
+    request: &RowRequest,
     scans: &ScanContext<'a>,
 ) -> Result<Option<Blocks<'a>>, QueryError> {
     let filter = match for_table(condition, &table.info)? {
-        Filter::Nothing => return Ok(None),
-        Filter::All => None,
-        Filter::Where(expr) => Some(expr),
+        TableFilter::Nothing => return Ok(None),
+        TableFilter::All => None,
+        TableFilter::Where(expr) => Some(expr),
     };
     let (mut fields, mut tags) = (DistinctList::default(), Vec::<String>::new());
-    for want in &request.wants {
-        match want.data_type {
-            Some(DataType::Tag) if !want.hidden && !tags.contains(&want.name) => {
-                tags.push(want.name.clone())
+    for column in &request.columns {
+        match column.data_type {
+            Some(DataType::Tag) if !column.hidden && !tags.contains(&column.name) => {
+                tags.push(column.name.clone())
             }
             Some(DataType::Tag) | None => {}
-            Some(wanted) => {
-                if let Some(field) = readable(table, &want.name, wanted) {
+            Some(requested_type) => {
+                if let Some(field) = readable_field(table, &column.name, requested_type) {
                     fields.insert(field);
                 }
             }
@@ -215,86 +219,90 @@ fn one_table<'a>(
     if fields.is_empty() {
         return Ok(None);
     }
-    let origins = origins_of(table, request, &fields, &tags);
-    let best = request.best.and_then(|best| {
-        let want = request.wants.get(best.field)?;
-        let field = readable(table, &want.name, want.data_type?)?;
+    let origins = column_origins(table, request, &fields, &tags);
+    let top_n = request.top_n.and_then(|top_n| {
+        let column = request.columns.get(top_n.field)?;
+        let field = readable_field(table, &column.name, column.data_type?)?;
         // After a cast, further values may equal the best.
-        let is_as_wanted = Some(column_type(field.field_type)) == want.data_type;
+        let needs_no_cast = Some(column_type(field.field_type)) == column.data_type;
         let field = fields.position(&field)?;
-        is_as_wanted.then_some(Best { field, ..best })
+        needs_no_cast.then_some(TopN { field, ..top_n })
     });
-    let types: Vec<Option<DataType>> = request.wants.iter().map(|want| want.data_type).collect();
+    let types: Vec<Option<DataType>> = request
+        .columns
+        .iter()
+        .map(|column| column.data_type)
+        .collect();
     let scan = Scan {
         table: table.name.clone(),
         time: request.time,
         filter,
         dimensions: request.dimensions.clone(),
         descending: !request.ascending,
-        output: Output::Rows {
+        output: ScanOutput::Rows {
             fields: fields.into_vec(),
             tags,
             limit: request.limit,
-            best,
+            top_n,
         },
     };
-    let blocks = scanned(&scan, scans)?;
+    let blocks = run_scan(&scan, scans)?;
     Ok(Some(Box::new(blocks.map(move |block| {
         let block = block?;
-        let columns = columns_of(&block, &origins, &types)?;
+        let columns = project_columns(&block, &origins, &types)?;
         Ok(Block { columns, ..block })
     }))))
 }
 
 /// The origin of each requested column.
-fn origins_of(
-    table: &Table,
-    request: &Request,
+fn column_origins(
+    table: &SourceTable,
+    request: &RowRequest,
     fields: &DistinctList<FieldRef>,
     tags: &[String],
-) -> Vec<Origin> {
-    let origin_of = |want: &Want| match want.data_type {
+) -> Vec<ColumnOrigin> {
+    let find_origin = |column: &ColumnRequest| match column.data_type {
         Some(DataType::Tag) => {
-            if let Some(place) = request.dimensions.iter().position(|d| *d == want.name) {
-                return Origin::Dimension(place);
+            if let Some(index) = request.dimensions.iter().position(|d| *d == column.name) {
+                return ColumnOrigin::Dimension(index);
             }
-            let place = tags.iter().position(|tag| *tag == want.name);
-            place.map_or(Origin::Missing, |place| {
-                Origin::Scanned(fields.len() + place)
+            let index = tags.iter().position(|tag| *tag == column.name);
+            index.map_or(ColumnOrigin::Missing, |index| {
+                ColumnOrigin::Scanned(fields.len() + index)
             })
         }
-        None => Origin::Missing,
-        Some(wanted) => readable(table, &want.name, wanted)
+        None => ColumnOrigin::Missing,
+        Some(requested_type) => readable_field(table, &column.name, requested_type)
             .and_then(|field| fields.position(&field))
-            .map_or(Origin::Missing, Origin::Scanned),
+            .map_or(ColumnOrigin::Missing, ColumnOrigin::Scanned),
     };
-    request.wants.iter().map(origin_of).collect()
+    request.columns.iter().map(find_origin).collect()
 }
 
 /// The requested columns of a block, converted to their types.
-fn columns_of(
+fn project_columns(
     block: &Block,
-    origins: &[Origin],
+    origins: &[ColumnOrigin],
     types: &[Option<DataType>],
 ) -> Result<Vec<Column>, QueryError> {
-    let column_of = |(origin, data_type): (&Origin, &Option<DataType>)| match origin {
-        Origin::Scanned(place) if *data_type == Some(DataType::Tag) => {
-            block.columns.get(*place).map(without_empty)
+    let project = |(origin, data_type): (&ColumnOrigin, &Option<DataType>)| match origin {
+        ColumnOrigin::Scanned(index) if *data_type == Some(DataType::Tag) => {
+            block.columns.get(*index).map(empty_to_null)
         }
-        Origin::Scanned(place) => {
-            let column = block.columns.get(*place);
+        ColumnOrigin::Scanned(index) => {
+            let column = block.columns.get(*index);
             column.map(|column| match (column, data_type) {
-                (Column::Float(_), Some(wanted)) => column.cast(*wanted),
+                (Column::Float(_), Some(requested_type)) => column.cast(*requested_type),
                 _ => column.clone(),
             })
         }
-        Origin::Dimension(place) => {
-            let value = block.key.values.get(*place);
+        ColumnOrigin::Dimension(index) => {
+            let value = block.key.values.get(*index);
             value.map(|value| tag_column(value, block.len()))
         }
-        Origin::Missing => Some(Column::nulls(*data_type, block.len())),
+        ColumnOrigin::Missing => Some(Column::nulls(*data_type, block.len())),
     };
-    let columns = origins.iter().zip(types).map(column_of);
+    let columns = origins.iter().zip(types).map(project);
     let columns = columns.collect::<Option<Vec<Column>>>();
     columns.ok_or_else(|| QueryError::Internal("scan reader returned too few columns".to_owned()))
 }
@@ -308,7 +316,7 @@ pub fn tag_column(value: &str, len: usize) -> Column {
 }
 
 /// Replaces empty strings by null: a missing tag compares as an empty string but is printed as null.
-fn without_empty(column: &Column) -> Column {
+fn empty_to_null(column: &Column) -> Column {
     match column {
         Column::String(array) if array.iter().any(|text| text == Some("")) => {
             let texts = array
@@ -322,7 +330,7 @@ fn without_empty(column: &Column) -> Column {
 
 /// Runs a scan. The blocks have the columns after `time`. The groups of a descending scan are returned in descending
 /// order.
-pub fn scanned<'a>(scan: &Scan, scans: &ScanContext<'a>) -> Result<Blocks<'a>, QueryError> {
+pub fn run_scan<'a>(scan: &Scan, scans: &ScanContext<'a>) -> Result<Blocks<'a>, QueryError> {
     if scan.time.min > scan.time.max {
         return Ok(Box::new(std::iter::empty()));
     }
@@ -334,7 +342,7 @@ pub fn scanned<'a>(scan: &Scan, scans: &ScanContext<'a>) -> Result<Blocks<'a>, Q
         let blocks = context
             .check()
             .and(batch)
-            .and_then(|batch| split(&batch, &measurement, dimensions));
+            .and_then(|batch| split_by_group(&batch, &measurement, dimensions));
         match blocks {
             Ok(blocks) => blocks.into_iter().map(Ok).collect::<Vec<_>>(),
             Err(error) => vec![Err(error)],
@@ -347,12 +355,12 @@ pub fn scanned<'a>(scan: &Scan, scans: &ScanContext<'a>) -> Result<Blocks<'a>, Q
 }
 
 /// Splits a batch where its group changes.
-fn split(
+fn split_by_group(
     batch: &RecordBatch,
     measurement: &str,
     dimensions: usize,
 ) -> Result<Vec<Block>, QueryError> {
-    let malformed = |what: &str| QueryError::Internal(format!("scan reader returned {what}"));
+    let malformed = |problem: &str| QueryError::Internal(format!("scan reader returned {problem}"));
     if batch.num_columns() <= dimensions {
         return Err(malformed("too few columns"));
     }
@@ -372,11 +380,11 @@ fn split(
         .map(Column::from_array)
         .collect::<Result<_, _>>()?;
     let rows = batch.num_rows();
-    let same = |a: usize, b: usize| keys.iter().all(|key| key.value(a) == key.value(b));
+    let is_same_group = |a: usize, b: usize| keys.iter().all(|key| key.value(a) == key.value(b));
     let mut blocks = Vec::new();
     let mut start = 0;
     while start < rows {
-        let end = end_of_run(start, rows, &same);
+        let end = end_of_run(start, rows, &is_same_group);
         let key = GroupKey {
             name: measurement.to_owned(),
             values: keys.iter().map(|key| key.value(start).to_owned()).collect(),
@@ -395,20 +403,20 @@ fn split(
 }
 
 /// Finds the end of a group's rows with an exponential search, because they are adjacent.
-fn end_of_run(start: usize, rows: usize, same: &impl Fn(usize, usize) -> bool) -> usize {
-    let (mut known, mut step) = (start, 1);
-    while known + step < rows && same(start, known + step) {
-        known += step;
+fn end_of_run(start: usize, rows: usize, is_same_group: &impl Fn(usize, usize) -> bool) -> usize {
+    let (mut low, mut step) = (start, 1);
+    while low + step < rows && is_same_group(start, low + step) {
+        low += step;
         step *= 2;
     }
-    let mut beyond = (known + step).min(rows);
-    while known + 1 < beyond {
-        let middle = known + (beyond - known) / 2;
-        if same(start, middle) {
-            known = middle;
+    let mut high = (low + step).min(rows);
+    while low + 1 < high {
+        let middle = low + (high - low) / 2;
+        if is_same_group(start, middle) {
+            low = middle;
         } else {
-            beyond = middle;
+            high = middle;
         }
     }
-    known + 1
+    low + 1
 }

@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use influxql::ast::{DataType, Expr, Fill};
 
-use super::source::{Request, ScanContext, Want};
-use super::{SelectScope, intersect, run};
-use crate::blocks::{Block, Blocks, GroupKey, concat, directed};
+use super::source::{ColumnRequest, RowRequest, ScanContext};
+use super::{SelectScope, intersect_time, run};
+use crate::blocks::{Block, Blocks, GroupKey, apply_direction, concat};
 use crate::error::QueryError;
 use crate::expression::Expression;
 use crate::expression::column::Column;
 use crate::expression::value::Value;
-use crate::plan::{Select, companions};
+use crate::plan::{SelectPlan, companions};
 
 /// The origin of a column in the outer rows.
 #[derive(Debug, Clone, Copy)]
-enum Origin {
+enum SubqueryColumn {
     Column(usize),
     /// An index into the subquery's dimensions.
     Tag(usize),
@@ -26,77 +26,85 @@ enum Origin {
 /// Runs the subquery, grouped by its own dimensions and those of the outer statement, filters the rows by the outer
 /// condition, and regroups them for the outer statement.
 pub(crate) fn subquery_rows<'a>(
-    inner: &Select,
+    inner: &SelectPlan,
     condition: Option<&Expr>,
-    request: &Request,
+    request: &RowRequest,
     scans: &ScanContext<'a>,
 ) -> Result<Blocks<'a>, QueryError> {
     let mut dimensions = inner.dimensions.clone();
     dimensions.extend(request.dimensions.iter().cloned());
-    let hidden = request.wants.iter().filter(|want| want.hidden);
-    dimensions.extend(hidden.map(|want| want.name.clone()));
+    let hidden = request.columns.iter().filter(|column| column.hidden);
+    dimensions.extend(hidden.map(|column| column.name.clone()));
     dimensions.sort();
     dimensions.dedup();
-    let raw = inner.is_raw();
+    let is_raw = inner.is_raw();
     let scope = SelectScope {
-        time: intersect(inner, request.time, scans.context),
+        time: intersect_time(inner, request.time, scans.context),
         dimensions: dimensions.clone(),
         interval: inner.interval.or(request.interval),
         ascending: request.ascending,
         fill: match inner.fill {
             // The outer statement ignores missing values.
-            Fill::Null if !raw => Fill::None,
+            Fill::Null if !is_raw => Fill::None,
             fill => fill,
         },
         groups: None,
     };
-    let blocks = unmixed(run(inner, &scope, scans)?);
-    let blocks = filtered(blocks, inner, condition, &dimensions)?;
-    let mapped = mapped(blocks, inner, request, &dimensions);
+    let blocks = remove_fill_numbers(run(inner, &scope, scans)?);
+    let blocks = filter_blocks(blocks, inner, condition, &dimensions)?;
+    let mapped = project_blocks(blocks, inner, request, &dimensions);
     if dimensions == request.dimensions {
-        return Ok(within(mapped, request));
+        return Ok(truncate_to_time_range(mapped, request));
     }
-    let filled = !raw && scope.interval.is_some() && !matches!(scope.fill, Fill::None);
+    let is_filled = !is_raw && scope.interval.is_some() && !matches!(scope.fill, Fill::None);
     // Filled results are returned series by series, others bucket by bucket.
-    let mapped = if filled {
-        within(mapped, request)
+    let mapped = if is_filled {
+        truncate_to_time_range(mapped, request)
     } else {
         mapped
     };
-    let rows = regrouped(
+    let rows = regroup(
         mapped,
         &Regrouping {
             inner: dimensions,
             outer: request.dimensions.clone(),
             ascending: request.ascending,
-            by_series: filled && !request.by_time,
+            by_series: is_filled && !request.sorted_by_time,
         },
         scans,
     )?;
-    Ok(if filled { rows } else { within(rows, request) })
+    Ok(if is_filled {
+        rows
+    } else {
+        truncate_to_time_range(rows, request)
+    })
 }
 
 /// Removes the numbers that `fill(n)` inserts among strings, because the outer statement does not see them as values.
-fn unmixed(blocks: Blocks<'_>) -> Blocks<'_> {
+fn remove_fill_numbers(blocks: Blocks<'_>) -> Blocks<'_> {
     Box::new(blocks.map(|block| {
         block.map(|block| Block {
-            columns: block.columns.iter().map(Column::unmixed).collect(),
+            columns: block
+                .columns
+                .iter()
+                .map(Column::without_fill_numbers)
+                .collect(),
             ..block
         })
     }))
 }
 
-fn tag_column(block: &Block, place: usize) -> Column {
-    match block.key.values.get(place) {
+fn tag_column(block: &Block, index: usize) -> Column {
+    match block.key.values.get(index) {
         Some(value) => Column::repeated(&Value::String(value.clone()), block.len()),
         None => Column::Null(block.len()),
     }
 }
 
 /// Filters by the outer condition. Its references are the subquery's columns by their result names, otherwise tags.
-fn filtered<'a>(
+fn filter_blocks<'a>(
     blocks: Blocks<'a>,
-    inner: &Select,
+    inner: &SelectPlan,
     condition: Option<&Expr>,
     dimensions: &[String],
 ) -> Result<Blocks<'a>, QueryError> {
@@ -109,13 +117,13 @@ fn filtered<'a>(
         let column = inner.columns.iter().position(|column| column == name);
         let tag = || dimensions.iter().position(|key| key == name);
         // An unknown reference is an empty tag, whose column is the last.
-        let place = column.or_else(|| tag().map(|tag| columns + tag));
-        Some(place.unwrap_or(columns + keys))
+        let index = column.or_else(|| tag().map(|tag| columns + tag));
+        Some(index.unwrap_or(columns + keys))
     })?;
     Ok(Box::new(blocks.filter_map(move |block| {
-        let kept = block.and_then(|block| {
+        let filtered = block.and_then(|block| {
             let mut columns = block.columns.clone();
-            columns.extend((0..keys).map(|place| tag_column(&block, place)));
+            columns.extend((0..keys).map(|index| tag_column(&block, index)));
             columns.push(Column::repeated(&Value::String(String::new()), block.len()));
             let mask = compiled.evaluate_mask(&columns, block.len());
             if mask.true_count() == 0 {
@@ -123,12 +131,12 @@ fn filtered<'a>(
             }
             block.filter(&mask).map(Some)
         });
-        kept.transpose()
+        filtered.transpose()
     })))
 }
 
 /// The indices of a subquery's columns, by the names of its items before these were made unique.
-fn column_indices(inner: &Select) -> HashMap<&str, usize> {
+fn column_indices(inner: &SelectPlan) -> HashMap<&str, usize> {
     let names = inner.fields.iter().flat_map(|item| {
         let companions = companions(&item.expr)
             .iter()
@@ -148,37 +156,42 @@ fn column_indices(inner: &Select) -> HashMap<&str, usize> {
 }
 
 /// Finds a requested column among the columns and dimensions of a subquery.
-fn origin(
-    inner: &Select,
+fn find_column(
+    inner: &SelectPlan,
     columns: &HashMap<&str, usize>,
-    want: &Want,
+    column: &ColumnRequest,
     dimensions: &[String],
-) -> Origin {
-    let dimension = dimensions.iter().position(|key| *key == want.name);
-    if want.hidden {
-        return dimension.map_or(Origin::Missing, Origin::Tag);
+) -> SubqueryColumn {
+    let dimension = dimensions.iter().position(|key| *key == column.name);
+    if column.hidden {
+        return dimension.map_or(SubqueryColumn::Missing, SubqueryColumn::Tag);
     }
-    if let Some(index) = columns.get(want.name.as_str()) {
-        return Origin::Column(*index);
+    if let Some(index) = columns.get(column.name.as_str()) {
+        return SubqueryColumn::Column(*index);
     }
-    let own = inner.dimensions.contains(&want.name);
+    let is_inner_dimension = inner.dimensions.contains(&column.name);
     match dimension {
-        Some(place) if own => Origin::Tag(place),
-        _ => Origin::Missing,
+        Some(index) if is_inner_dimension => SubqueryColumn::Tag(index),
+        _ => SubqueryColumn::Missing,
     }
 }
 
-fn mapped<'a>(
+fn project_blocks<'a>(
     blocks: Blocks<'a>,
-    inner: &Select,
-    request: &Request,
+    inner: &SelectPlan,
+    request: &RowRequest,
     dimensions: &[String],
 ) -> Blocks<'a> {
     let columns = column_indices(inner);
-    let origins: Vec<(Origin, Option<DataType>)> = request
-        .wants
+    let origins: Vec<(SubqueryColumn, Option<DataType>)> = request
+        .columns
         .iter()
-        .map(|want| (origin(inner, &columns, want, dimensions), want.data_type))
+        .map(|column| {
+            (
+                find_column(inner, &columns, column, dimensions),
+                column.data_type,
+            )
+        })
         .collect();
     let keeps_types = request.keeps_types;
     Box::new(blocks.map(move |block| {
@@ -187,16 +200,16 @@ fn mapped<'a>(
             .iter()
             .map(|(origin, data_type)| {
                 let column = match origin {
-                    Origin::Column(place) => block
+                    SubqueryColumn::Column(index) => block
                         .columns
-                        .get(*place)
+                        .get(*index)
                         .cloned()
                         .unwrap_or(Column::Null(block.len())),
-                    Origin::Tag(place) => tag_column(&block, *place),
-                    Origin::Missing => Column::Null(block.len()),
+                    SubqueryColumn::Tag(index) => tag_column(&block, *index),
+                    SubqueryColumn::Missing => Column::Null(block.len()),
                 };
                 match data_type {
-                    Some(data_type) if keeps_types && !column.can_become(*data_type) => column,
+                    Some(data_type) if keeps_types && !column.can_cast_to(*data_type) => column,
                     Some(data_type) => column.cast(*data_type),
                     None => Column::Null(block.len()),
                 }
@@ -208,30 +221,34 @@ fn mapped<'a>(
 
 /// Ends columns at the first value outside the requested time range, as InfluxDB does for aggregates without buckets.
 /// The first bucket of a subquery often begins before the range.
-fn within<'a>(blocks: Blocks<'a>, request: &Request) -> Blocks<'a> {
-    if request.within.is_empty() {
+fn truncate_to_time_range<'a>(blocks: Blocks<'a>, request: &RowRequest) -> Blocks<'a> {
+    if request.bounded_columns.is_empty() {
         return blocks;
     }
     let time = request.time;
-    let mut ended: Vec<(usize, bool)> = request.within.iter().map(|p| (*p, false)).collect();
+    let mut ended: Vec<(usize, bool)> = request
+        .bounded_columns
+        .iter()
+        .map(|p| (*p, false))
+        .collect();
     Box::new(blocks.map(move |block| {
         let mut block = block?;
-        let outside = |row: &usize| !(time.min..=time.max).contains(&block.times[*row]);
-        let first = (0..block.len()).find(outside);
-        for (place, ended) in &mut ended {
-            let Some(column) = block.columns.get(*place) else {
+        let is_outside = |row: &usize| !(time.min..=time.max).contains(&block.times[*row]);
+        let first = (0..block.len()).find(is_outside);
+        for (index, ended) in &mut ended {
+            let Some(column) = block.columns.get(*index) else {
                 continue;
             };
             let len = column.len();
             let end = match first {
                 _ if *ended => Some(0),
-                Some(from) => (from..len).find(|row| outside(row) && !column.is_null(*row)),
+                Some(from) => (from..len).find(|row| is_outside(row) && !column.is_null(*row)),
                 None => None,
             };
             if let Some(end) = end {
                 *ended = true;
                 let nulls = Column::nulls(column.data_type(), len - end);
-                block.columns[*place] = Column::concat(&[column.slice(0, end), nulls])?;
+                block.columns[*index] = Column::concat(&[column.slice(0, end), nulls])?;
             }
         }
         Ok(block)
@@ -247,7 +264,7 @@ struct Regrouping {
 }
 
 /// Regroups rows from the subquery's groups to the outer groups. Buffers all of them.
-fn regrouped<'a>(
+fn regroup<'a>(
     blocks: Blocks<'a>,
     regrouping: &Regrouping,
     scans: &ScanContext<'a>,
@@ -260,37 +277,37 @@ fn regrouped<'a>(
     let mut parts: Vec<(Arc<GroupKey>, Block)> = Vec::new();
     for block in blocks {
         let block = block?;
-        scans.budget.hold(block.bytes())?;
+        scans.budget.reserve(block.bytes())?;
         let key = GroupKey {
             name: block.key.name.clone(),
             values: outer
                 .iter()
-                .filter_map(|place| block.key.values.get(*place).cloned())
+                .filter_map(|index| block.key.values.get(*index).cloned())
                 .collect(),
         };
         parts.push((Arc::new(key), block));
     }
     let ascending = regrouping.ascending;
     // The sort is stable, because the subquery's groups are already in order.
-    parts.sort_by(|a, b| directed(a.0.cmp(&b.0), ascending));
+    parts.sort_by(|a, b| apply_direction(a.0.cmp(&b.0), ascending));
     let by_series = regrouping.by_series;
     let mut parts = parts.into_iter().peekable();
     let budget = scans.budget.clone();
     Ok(Box::new(std::iter::from_fn(move || {
         let (key, first) = parts.next()?;
-        let mut of_group = vec![first];
+        let mut group_blocks = vec![first];
         while let Some((_, block)) = parts.next_if(|(other, _)| *other == key) {
-            of_group.push(block);
+            group_blocks.push(block);
         }
-        let joined = concat(&of_group).and_then(|joined| {
-            budget.release(of_group.iter().map(Block::bytes).sum());
+        let joined = concat(&group_blocks).and_then(|joined| {
+            budget.release(group_blocks.iter().map(Block::bytes).sum());
             let joined = joined.ok_or_else(|| {
                 QueryError::Internal("cannot regroup a subquery group that has no rows".to_owned())
             })?;
             let block = if by_series {
                 joined
             } else {
-                joined.in_order(ascending)?
+                joined.sort_by_time(ascending)?
             };
             Ok(Block {
                 key: Arc::clone(&key),

@@ -4,21 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use influxql::ast::{Expr, ShowCardinality, ShowTagValuesCardinality};
-use influxql::{reduce_dimension, validate_count_dimension};
+use influxql::{reduce_dimension, validate_cardinality_dimension};
 use storage::SeriesFilter;
 
-use super::predicate::Predicate;
-use super::tags::Keys;
-use super::{Names, Show, bounds, chunk, measurements_of};
+use super::predicate::TagPredicate;
+use super::tags::KeyFilter;
+use super::{MeasurementFilter, ShowContext, result_chunk, source_measurements, time_bounds};
 use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::expression::compile_regex;
 use crate::expression::value::Value;
 use crate::output::{SeriesChunk, SeriesKey};
 use crate::scan::TimeBounds;
-use crate::schema::{Selection, Tag};
+use crate::schema::{SeriesSelection, Tag};
 
-fn count(value: usize) -> Column {
+fn count_column(value: usize) -> Column {
     let value = i64::try_from(value).unwrap_or(i64::MAX);
     Column::repeated(&Value::Integer(value), 1)
 }
@@ -34,8 +34,8 @@ fn is_estimate(statement: &ShowCardinality) -> bool {
 }
 
 /// The column name of a count. InfluxDB estimates the number of series unless the statement has further clauses.
-fn column_of(things: &Things<'_>, statement: &ShowCardinality) -> &'static str {
-    let is_estimated = matches!(things, Things::Series)
+fn count_column_name(target: &CountTarget<'_>, statement: &ShowCardinality) -> &'static str {
+    let is_estimated = matches!(target, CountTarget::Series)
         && !statement.exact
         && statement.dimensions.is_empty()
         && (statement.limit, statement.offset) == (0, 0);
@@ -46,20 +46,20 @@ fn column_of(things: &Things<'_>, statement: &ShowCardinality) -> &'static str {
 }
 
 /// The objects to count.
-enum Things<'t> {
+enum CountTarget<'t> {
     Series,
     TagKeys,
     /// The values of matching tag keys.
-    ValuesOf(&'t dyn Fn(&str) -> bool),
+    TagValues(&'t dyn Fn(&str) -> bool),
 }
 
-impl Things<'_> {
+impl CountTarget<'_> {
     /// The objects of this kind in one series.
-    fn of(&self, tags: &[Tag<'_>]) -> Vec<String> {
+    fn items(&self, tags: &[Tag<'_>]) -> Vec<String> {
         match self {
-            Things::Series => vec![points::series_key("", tags)],
-            Things::TagKeys => tags.iter().map(|(key, _)| key.to_string()).collect(),
-            Things::ValuesOf(is_counted) => tags
+            CountTarget::Series => vec![points::series_key("", tags)],
+            CountTarget::TagKeys => tags.iter().map(|(key, _)| key.to_string()).collect(),
+            CountTarget::TagValues(is_counted) => tags
                 .iter()
                 .filter(|(key, _)| is_counted(key.as_ref()))
                 .map(|(_, value)| value.to_string())
@@ -68,18 +68,18 @@ impl Things<'_> {
     }
 }
 
-impl Show<'_> {
+impl ShowContext<'_> {
     /// The keys of `GROUP BY`, sorted. Wildcards and patterns expand to the tags of all named measurements.
     fn dimensions(
         &self,
         database: &str,
-        wanted: &Names,
+        measurements: &MeasurementFilter,
         statement: &ShowCardinality,
     ) -> Result<Vec<String>, QueryError> {
         let mut keys = BTreeSet::new();
         for dimension in &statement.dimensions {
             let dimension = reduce_dimension(dimension);
-            validate_count_dimension(&dimension)
+            validate_cardinality_dimension(&dimension)
                 .map_err(|error| QueryError::Invalid(error.to_string()))?;
             let pattern = match &dimension {
                 Expr::VarRef { name, .. } => {
@@ -89,54 +89,57 @@ impl Show<'_> {
                 Expr::Regex(pattern) => Some(compile_regex(pattern)?),
                 _wildcard => None,
             };
-            for name in self.named(database, None, wanted) {
+            for name in self.matching_measurements(database, None, measurements) {
                 let all = SeriesFilter::Const(true);
-                let mut own = self.schema.tag_keys(database, &name, Selection::of(&all))?;
-                own.retain(|key| pattern.as_ref().is_none_or(|p| p.is_match(key)));
-                keys.extend(own);
+                let mut tag_keys =
+                    self.schema
+                        .tag_keys(database, &name, SeriesSelection::new(&all))?;
+                tag_keys.retain(|key| pattern.as_ref().is_none_or(|p| p.is_match(key)));
+                keys.extend(tag_keys);
             }
         }
         Ok(keys.into_iter().collect())
     }
 
     /// Counts distinct objects for each measurement and group.
-    fn count_each(
+    fn count_per_measurement(
         &self,
         statement: &ShowCardinality,
-        predicate: &Predicate,
+        predicate: &TagPredicate,
         time: Option<TimeBounds>,
-        things: &Things<'_>,
+        target: &CountTarget<'_>,
     ) -> Result<Vec<SeriesChunk>, QueryError> {
         // As in a `SELECT`, the default policy is meant where none is named.
         let (database, policy) = self.policy(statement.database.as_deref(), &statement.sources)?;
-        let wanted = Names::of(measurements_of(&statement.sources))?;
-        let keys = self.dimensions(&database, &wanted, statement)?;
-        let column = column_of(things, statement);
+        let measurements = MeasurementFilter::new(source_measurements(&statement.sources))?;
+        let keys = self.dimensions(&database, &measurements, statement)?;
+        let column = count_column_name(target, statement);
         let mut out = Vec::new();
         // A count is a single row, so any offset leaves nothing.
         if statement.offset > 0 {
             return Ok(out);
         }
-        for name in self.named(&database, Some(&policy), &wanted) {
+        for name in self.matching_measurements(&database, Some(&policy), &measurements) {
             self.context.check()?;
-            let filter = predicate.of(&name);
-            let selection = Selection {
+            let filter = predicate.series_filter(&name);
+            let selection = SeriesSelection {
                 time,
                 policy: Some(&policy),
-                ..Selection::of(&filter)
+                ..SeriesSelection::new(&filter)
             };
             let groups = if keys.is_empty() {
                 vec![(
                     Vec::new(),
-                    self.count_all(&database, &name, selection, things)?,
+                    self.count_all(&database, &name, selection, target)?,
                 )]
             } else {
-                self.count_groups(&database, &name, selection, &keys, things)?
+                self.count_groups(&database, &name, selection, &keys, target)?
             };
-            for (group, found) in groups.into_iter().filter(|(_, found)| *found > 0) {
-                let mut one = chunk(&name, &[column], vec![count(found)]);
-                one.key = grouped(&name, &keys, group);
-                out.push(one);
+            for (group, item_count) in groups.into_iter().filter(|(_, item_count)| *item_count > 0)
+            {
+                let mut result = result_chunk(&name, &[column], vec![count_column(item_count)]);
+                result.key = group_key(&name, &keys, group);
+                out.push(result);
             }
         }
         Ok(out)
@@ -146,13 +149,13 @@ impl Show<'_> {
         &self,
         database: &str,
         name: &str,
-        selection: Selection<'_>,
-        things: &Things<'_>,
+        selection: SeriesSelection<'_>,
+        target: &CountTarget<'_>,
     ) -> Result<usize, QueryError> {
-        Ok(match things {
-            Things::Series => self.schema.series_count(database, name, selection)?,
-            Things::TagKeys => self.schema.tag_keys(database, name, selection)?.len(),
-            Things::ValuesOf(is_counted) => self
+        Ok(match target {
+            CountTarget::Series => self.schema.series_count(database, name, selection)?,
+            CountTarget::TagKeys => self.schema.tag_keys(database, name, selection)?.len(),
+            CountTarget::TagValues(is_counted) => self
                 .schema
                 .tag_value_count(database, name, selection, is_counted)?,
         })
@@ -162,21 +165,21 @@ impl Show<'_> {
         &self,
         database: &str,
         name: &str,
-        selection: Selection<'_>,
+        selection: SeriesSelection<'_>,
         keys: &[String],
-        things: &Things<'_>,
+        target: &CountTarget<'_>,
     ) -> Result<Vec<(Vec<String>, usize)>, QueryError> {
         let mut groups: BTreeMap<Vec<String>, BTreeSet<String>> = BTreeMap::new();
         self.schema
             .series(database, name, selection, usize::MAX, &mut |tags| {
-                let group = group_of(tags, keys);
-                groups.entry(group).or_default().extend(things.of(tags));
+                let group = group_values(tags, keys);
+                groups.entry(group).or_default().extend(target.items(tags));
                 true
             })?;
-        let counted = groups
+        let counts = groups
             .into_iter()
-            .map(|(group, found)| (group, found.len()));
-        Ok(counted.collect())
+            .map(|(group, items)| (group, items.len()));
+        Ok(counts.collect())
     }
 
     pub(super) fn series_cardinality(
@@ -188,21 +191,21 @@ impl Show<'_> {
             let mut total = 0;
             for name in self.schema.measurements(&database, None) {
                 let all = SeriesFilter::Const(true);
-                let selection = Selection::of(&all);
+                let selection = SeriesSelection::new(&all);
                 total += self.schema.series_count(&database, &name, selection)?;
             }
-            return Ok(vec![chunk(
+            return Ok(vec![result_chunk(
                 "",
                 &["cardinality estimation"],
-                vec![count(total)],
+                vec![count_column(total)],
             )]);
         }
-        let condition = self.timeless(
+        let condition = self.condition_without_time(
             statement.condition.as_ref(),
             "SHOW SERIES EXACT CARDINALITY",
         )?;
-        let predicate = Predicate::of_count(condition.as_ref())?;
-        self.count_each(statement, &predicate, None, &Things::Series)
+        let predicate = TagPredicate::for_count(condition.as_ref())?;
+        self.count_per_measurement(statement, &predicate, None, &CountTarget::Series)
     }
 
     pub(super) fn measurement_cardinality(
@@ -212,31 +215,31 @@ impl Show<'_> {
         if is_estimate(statement) {
             let database = self.database(statement.database.as_deref())?;
             let names = self.schema.measurements(&database, None);
-            return Ok(vec![chunk(
+            return Ok(vec![result_chunk(
                 "",
                 &["cardinality estimation"],
-                vec![count(names.len())],
+                vec![count_column(names.len())],
             )]);
         }
-        let condition = self.timeless(
+        let condition = self.condition_without_time(
             statement.condition.as_ref(),
             "SHOW MEASUREMENT EXACT CARDINALITY",
         )?;
-        let place = self.policy(statement.database.as_deref(), &statement.sources)?;
-        let (database, policy) = &place;
-        let wanted = Names::of(measurements_of(&statement.sources))?;
-        let predicate = Predicate::of_count(condition.as_ref())?;
-        let keys = self.dimensions(database, &wanted, statement)?;
+        let location = self.policy(statement.database.as_deref(), &statement.sources)?;
+        let (database, policy) = &location;
+        let measurements = MeasurementFilter::new(source_measurements(&statement.sources))?;
+        let predicate = TagPredicate::for_count(condition.as_ref())?;
+        let keys = self.dimensions(database, &measurements, statement)?;
         if !keys.is_empty() {
-            let found = self.measurements_by_group(&place, &wanted, &predicate, &keys)?;
+            let chunks = self.measurements_by_group(&location, &measurements, &predicate, &keys)?;
             return Ok(if statement.offset > 0 {
                 Vec::new()
             } else {
-                found
+                chunks
             });
         }
         let mut names = Vec::new();
-        for name in self.named(database, Some(policy), &wanted) {
+        for name in self.matching_measurements(database, Some(policy), &measurements) {
             if self.has_series(database, &name, &predicate)? {
                 names.push(name);
             }
@@ -244,24 +247,28 @@ impl Show<'_> {
         if names.is_empty() || statement.offset > 0 {
             return Ok(Vec::new());
         }
-        Ok(vec![chunk("", &["count"], vec![count(names.len())])])
+        Ok(vec![result_chunk(
+            "",
+            &["count"],
+            vec![count_column(names.len())],
+        )])
     }
 
     /// The groups of a measurement's series.
-    fn groups_of(
+    fn series_groups(
         &self,
         database: &str,
         name: &str,
-        predicate: &Predicate,
+        predicate: &TagPredicate,
         keys: &[String],
     ) -> Result<BTreeSet<Vec<String>>, QueryError> {
         self.context.check()?;
-        let filter = predicate.of(name);
-        let selection = Selection::of(&filter);
+        let filter = predicate.series_filter(name);
+        let selection = SeriesSelection::new(&filter);
         let mut groups = BTreeSet::new();
         self.schema
             .series(database, name, selection, usize::MAX, &mut |tags| {
-                groups.insert(group_of(tags, keys));
+                groups.insert(group_values(tags, keys));
                 true
             })?;
         Ok(groups)
@@ -271,76 +278,76 @@ impl Show<'_> {
     fn measurements_by_group(
         &self,
         (database, policy): &(String, String),
-        wanted: &Names,
-        predicate: &Predicate,
+        measurements: &MeasurementFilter,
+        predicate: &TagPredicate,
         keys: &[String],
     ) -> Result<Vec<SeriesChunk>, QueryError> {
         let mut groups: BTreeMap<Vec<String>, usize> = BTreeMap::new();
-        for name in self.named(database, Some(policy), wanted) {
-            for group in self.groups_of(database, &name, predicate, keys)? {
+        for name in self.matching_measurements(database, Some(policy), measurements) {
+            for group in self.series_groups(database, &name, predicate, keys)? {
                 *groups.entry(group).or_default() += 1;
             }
         }
-        let counted = groups.into_iter().map(|(group, found)| {
-            let mut one = chunk("", &["count"], vec![count(found)]);
-            one.key = grouped("", keys, group);
-            one
+        let counts = groups.into_iter().map(|(group, measurement_count)| {
+            let mut result = result_chunk("", &["count"], vec![count_column(measurement_count)]);
+            result.key = group_key("", keys, group);
+            result
         });
-        Ok(counted.collect())
+        Ok(counts.collect())
     }
 
     pub(super) fn tag_key_cardinality(
         &self,
         statement: &ShowCardinality,
     ) -> Result<Vec<SeriesChunk>, QueryError> {
-        let condition = self.timeless(
+        let condition = self.condition_without_time(
             statement.condition.as_ref(),
             "SHOW TAG KEY EXACT CARDINALITY",
         )?;
-        let predicate = Predicate::of_count(condition.as_ref())?;
-        self.count_each(statement, &predicate, None, &Things::TagKeys)
+        let predicate = TagPredicate::for_count(condition.as_ref())?;
+        self.count_per_measurement(statement, &predicate, None, &CountTarget::TagKeys)
     }
 
     pub(super) fn tag_values_cardinality(
         &self,
         statement: &ShowTagValuesCardinality,
     ) -> Result<Vec<SeriesChunk>, QueryError> {
-        let keys = Keys::new(Some(&statement.key))?;
-        let (condition, range) = self.split(statement.show.condition.as_ref())?;
-        let predicate = Predicate::of_count(condition.as_ref())?.where_present();
-        let is_counted = |key: &str| keys.contains(key) && predicate.passes_key(key);
-        let things = Things::ValuesOf(&is_counted);
-        self.count_each(&statement.show, &predicate, bounds(range), &things)
+        let keys = KeyFilter::new(Some(&statement.key))?;
+        let (condition, range) = self.split_time_range(statement.show.condition.as_ref())?;
+        let predicate = TagPredicate::for_count(condition.as_ref())?.require_tags_present();
+        let is_counted = |key: &str| keys.contains(key) && predicate.matches_key(key);
+        let target = CountTarget::TagValues(&is_counted);
+        self.count_per_measurement(&statement.show, &predicate, time_bounds(range), &target)
     }
 
     pub(super) fn field_key_cardinality(
         &self,
         statement: &ShowCardinality,
     ) -> Result<Vec<SeriesChunk>, QueryError> {
-        let condition =
-            self.timeless(statement.condition.as_ref(), "SHOW FIELD KEY CARDINALITY")?;
-        let predicate = Predicate::of_count(condition.as_ref())?;
+        let condition = self
+            .condition_without_time(statement.condition.as_ref(), "SHOW FIELD KEY CARDINALITY")?;
+        let predicate = TagPredicate::for_count(condition.as_ref())?;
         let (database, policy) = self.policy(statement.database.as_deref(), &statement.sources)?;
-        let wanted = Names::of(measurements_of(&statement.sources))?;
+        let measurements = MeasurementFilter::new(source_measurements(&statement.sources))?;
         let mut out = Vec::new();
         if statement.offset > 0 {
             return Ok(out);
         }
-        let keys = self.dimensions(&database, &wanted, statement)?;
-        for name in self.named(&database, Some(&policy), &wanted) {
+        let keys = self.dimensions(&database, &measurements, statement)?;
+        for name in self.matching_measurements(&database, Some(&policy), &measurements) {
             let fields = self.fields(&database, &policy, &name);
             if fields.is_empty() {
                 continue;
             }
-            let one = || chunk(&name, &["count"], vec![count(fields.len())]);
+            let count_chunk = || result_chunk(&name, &["count"], vec![count_column(fields.len())]);
             if !keys.is_empty() {
-                for group in self.groups_of(&database, &name, &predicate, &keys)? {
-                    let mut one = one();
-                    one.key = grouped(&name, &keys, group);
-                    out.push(one);
+                for group in self.series_groups(&database, &name, &predicate, &keys)? {
+                    let mut result = count_chunk();
+                    result.key = group_key(&name, &keys, group);
+                    out.push(result);
                 }
             } else if predicate.is_always_true() || self.has_series(&database, &name, &predicate)? {
-                out.push(one());
+                out.push(count_chunk());
             }
         }
         Ok(out)
@@ -348,11 +355,13 @@ impl Show<'_> {
 }
 
 /// The group of a series: its values of the grouping keys.
-fn group_of(tags: &[Tag<'_>], keys: &[String]) -> Vec<String> {
-    keys.iter().map(|key| tag(tags, key).to_owned()).collect()
+fn group_values(tags: &[Tag<'_>], keys: &[String]) -> Vec<String> {
+    keys.iter()
+        .map(|key| tag_value(tags, key).to_owned())
+        .collect()
 }
 
-fn grouped(name: &str, keys: &[String], group: Vec<String>) -> Arc<SeriesKey> {
+fn group_key(name: &str, keys: &[String], group: Vec<String>) -> Arc<SeriesKey> {
     Arc::new(SeriesKey {
         name: name.to_owned(),
         tags: keys.iter().cloned().zip(group).collect(),
@@ -360,7 +369,7 @@ fn grouped(name: &str, keys: &[String], group: Vec<String>) -> Arc<SeriesKey> {
 }
 
 /// The value of a tag; empty if the series lacks it.
-fn tag<'t>(tags: &'t [Tag<'_>], key: &str) -> &'t str {
-    let place = tags.binary_search_by(|(own, _)| own.as_ref().cmp(key));
-    place.map_or("", |place| &tags[place].1)
+fn tag_value<'t>(tags: &'t [Tag<'_>], key: &str) -> &'t str {
+    let index = tags.binary_search_by(|(tag_key, _)| tag_key.as_ref().cmp(key));
+    index.map_or("", |index| &tags[index].1)
 }

@@ -1,10 +1,10 @@
 //! Casts in the conditions of `SHOW` statements, which tell a tag from a field of the same name.
 
 use influxql::ast::{BinaryOp, DataType, Expr};
-use influxql::deeper;
+use influxql::ensure_stack;
 
 /// The names that a condition casts to tags.
-pub(super) fn cast_to_tag(condition: &Expr) -> Vec<String> {
+pub(super) fn names_cast_to_tag(condition: &Expr) -> Vec<String> {
     let mut names = Vec::new();
     condition.walk(&mut |part| {
         if let Expr::VarRef {
@@ -25,17 +25,18 @@ pub(super) fn is_cast_to_field(expr: &Expr) -> bool {
 
 /// Replaces each comparison that casts a name to a field by a constant.
 pub(super) fn replace_field_comparisons(condition: &Expr, value: bool) -> Expr {
-    let part = |part: &Expr| Box::new(deeper(|| replace_field_comparisons(part, value)));
+    let replace_child =
+        |child: &Expr| Box::new(ensure_stack(|| replace_field_comparisons(child, value)));
     match condition {
-        Expr::Paren(inner) => Expr::Paren(part(inner)),
+        Expr::Paren(inner) => Expr::Paren(replace_child(inner)),
         Expr::Binary {
             op: op @ (BinaryOp::And | BinaryOp::Or),
             lhs,
             rhs,
         } => Expr::Binary {
             op: *op,
-            lhs: part(lhs),
-            rhs: part(rhs),
+            lhs: replace_child(lhs),
+            rhs: replace_child(rhs),
         },
         Expr::Binary {
             op: BinaryOp::Eq | BinaryOp::NotEq | BinaryOp::EqRegex | BinaryOp::NotEqRegex,

@@ -1,46 +1,46 @@
 //! Conditions on the tags of series.
 
 use influxql::ast::{BinaryOp, Expr};
-use influxql::deeper;
+use influxql::ensure_stack;
 use storage::{SeriesFilter, ValuePattern};
 
 use crate::error::QueryError;
 use crate::expression::compile_regex;
-use crate::schema::{Selection, TagValuesWanted};
+use crate::schema::{SeriesSelection, TagValuesRequest};
 
-use super::Show;
-use super::casts::{cast_to_tag, replace_field_comparisons};
+use super::ShowContext;
+use super::casts::{names_cast_to_tag, replace_field_comparisons};
 
 /// A condition on tags. The tag `_name` is the measurement, `_tagKey` the listed key.
-pub(super) struct Predicate {
+pub(super) struct TagPredicate {
     filter: SeriesFilter,
     /// The names with `::tag`, which mean a tag even if a field has the same name.
     cast_to_tag: Vec<String>,
 }
 
-const NAME: &str = "_name";
+const MEASUREMENT_KEY: &str = "_name";
 const TAG_KEY: &str = "_tagKey";
 /// The maximum nesting of `AND` and `OR` in a condition.
-const LEVELS_MAX: usize = 500;
+const MAX_DEPTH: usize = 500;
 
-impl Predicate {
+impl TagPredicate {
     /// # Errors
     /// [`QueryError::Invalid`] when tags do not support an operator.
-    pub(super) fn new(condition: Option<&Expr>) -> Result<Predicate, QueryError> {
+    pub(super) fn new(condition: Option<&Expr>) -> Result<TagPredicate, QueryError> {
         // A comparison with a field restricts points, not series.
         let condition = condition.map(|condition| replace_field_comparisons(condition, true));
-        Predicate::build_with(condition.as_ref(), build)
+        TagPredicate::build_with(condition.as_ref(), build)
     }
 
     fn build_with(
         condition: Option<&Expr>,
         build: fn(&Expr, usize) -> Result<SeriesFilter, QueryError>,
-    ) -> Result<Predicate, QueryError> {
+    ) -> Result<TagPredicate, QueryError> {
         let always = Expr::Boolean(true);
         let condition = condition.unwrap_or(&always);
-        Ok(Predicate {
-            filter: build(condition, LEVELS_MAX)?,
-            cast_to_tag: cast_to_tag(condition),
+        Ok(TagPredicate {
+            filter: build(condition, MAX_DEPTH)?,
+            cast_to_tag: names_cast_to_tag(condition),
         })
     }
 
@@ -49,9 +49,9 @@ impl Predicate {
     ///
     /// # Errors
     /// [`QueryError::Invalid`] for any other comparison.
-    pub(super) fn of_measurements(condition: Option<&Expr>) -> Result<Predicate, QueryError> {
-        condition.map_or(Ok(()), check_sides)?;
-        Predicate::build_with(condition, build)
+    pub(super) fn for_measurements(condition: Option<&Expr>) -> Result<TagPredicate, QueryError> {
+        condition.map_or(Ok(()), check_operands)?;
+        TagPredicate::build_with(condition, build)
     }
 
     /// The condition of a statement that counts. A comparison that tags do not support matches no series instead of
@@ -59,65 +59,70 @@ impl Predicate {
     ///
     /// # Errors
     /// [`QueryError::Invalid`] when the expression is not a condition.
-    pub(super) fn of_count(condition: Option<&Expr>) -> Result<Predicate, QueryError> {
+    pub(super) fn for_count(condition: Option<&Expr>) -> Result<TagPredicate, QueryError> {
         let condition = condition.map(|condition| replace_field_comparisons(condition, false));
-        Predicate::build_with(condition.as_ref(), build_for_count)
+        TagPredicate::build_with(condition.as_ref(), build_for_count)
     }
 
     /// Also requires that a series has every tag that is compared, even with `!=` and `!~`. No measurement has a tag
     /// `_name`.
-    pub(super) fn where_present(self) -> Predicate {
-        Predicate {
-            filter: where_present(self.filter),
+    pub(super) fn require_tags_present(self) -> TagPredicate {
+        TagPredicate {
+            filter: require_tags_present(self.filter),
             ..self
         }
     }
 
     /// The condition on the listed series of a measurement. Comparisons with fields match every series, as in InfluxDB,
     /// because they restrict points.
-    pub(super) fn of_listed(
+    pub(super) fn listing_filter(
         &self,
         measurement: &str,
         is_field: &dyn Fn(&str) -> bool,
     ) -> SeriesFilter {
         let is_field = |key: &str| !self.cast_to_tag.iter().any(|tag| tag == key) && is_field(key);
-        let filter = with_name(&without_fields(&self.filter, &is_field), measurement);
+        let filter = bind_measurement(&without_fields(&self.filter, &is_field), measurement);
         without_tag_key(&filter)
     }
 
     /// The condition on the series of a measurement.
-    pub(super) fn of(&self, measurement: &str) -> SeriesFilter {
-        without_tag_key(&with_name(&self.filter, measurement))
+    pub(super) fn series_filter(&self, measurement: &str) -> SeriesFilter {
+        without_tag_key(&bind_measurement(&self.filter, measurement))
     }
 
     /// The part of the condition that applies to the series when a statement lists tags. As in InfluxDB, comparisons
     /// with the measurement or the listed key are removed wherever they occur, and must hold in addition.
-    pub(super) fn of_tags(&self) -> Predicate {
-        let of_series = part_of(&self.filter, &|keys| {
-            !keys.iter().any(|key| key == NAME || key == TAG_KEY)
+    pub(super) fn series_predicate(&self) -> TagPredicate {
+        let series_filter = extract_comparisons(&self.filter, &|keys| {
+            !keys
+                .iter()
+                .any(|key| key == MEASUREMENT_KEY || key == TAG_KEY)
         });
-        Predicate {
-            filter: of_series.unwrap_or(SeriesFilter::Const(true)),
+        TagPredicate {
+            filter: series_filter.unwrap_or(SeriesFilter::Const(true)),
             cast_to_tag: self.cast_to_tag.clone(),
         }
     }
 
     /// Returns true if the measurement matches the comparisons with its name.
-    pub(super) fn passes_name(&self, measurement: &str) -> bool {
-        let of_name = part_of(&self.filter, &|keys| keys.iter().any(|key| key == NAME));
-        of_name.is_none_or(|filter| {
+    pub(super) fn matches_name(&self, measurement: &str) -> bool {
+        let name_filter = extract_comparisons(&self.filter, &|keys| {
+            keys.iter().any(|key| key == MEASUREMENT_KEY)
+        });
+        name_filter.is_none_or(|filter| {
             filter.matches(&|key| match key {
-                NAME => measurement,
+                MEASUREMENT_KEY => measurement,
                 _ => "",
             })
         })
     }
 
     /// Returns true if a listed key matches the comparisons with `_tagKey`.
-    pub(super) fn passes_key(&self, key: &str) -> bool {
-        let of_key = part_of(&self.filter, &|keys| keys.iter().any(|key| key == TAG_KEY));
-        of_key.is_none_or(|filter| {
-            filter.matches(&|own| match own {
+    pub(super) fn matches_key(&self, key: &str) -> bool {
+        let key_filter =
+            extract_comparisons(&self.filter, &|keys| keys.iter().any(|key| key == TAG_KEY));
+        key_filter.is_none_or(|filter| {
+            filter.matches(&|tag_key| match tag_key {
                 TAG_KEY => key,
                 _ => "",
             })
@@ -125,10 +130,10 @@ impl Predicate {
     }
 
     /// Returns true if the condition matches one tag while all others are empty.
-    pub(super) fn passes_alone(&self, measurement: &str, key: &str, value: &str) -> bool {
-        self.filter.matches(&|wanted| match wanted {
-            NAME => measurement,
-            _ if wanted == key => value,
+    pub(super) fn matches_single_tag(&self, measurement: &str, key: &str, value: &str) -> bool {
+        self.filter.matches(&|tag_key| match tag_key {
+            MEASUREMENT_KEY => measurement,
+            _ if tag_key == key => value,
             _ => "",
         })
     }
@@ -138,13 +143,13 @@ impl Predicate {
     ///
     /// # Errors
     /// When points cannot be read.
-    pub(super) fn passes_measurement(
+    pub(super) fn matches_measurement(
         &self,
-        show: &Show<'_>,
+        show: &ShowContext<'_>,
         database: &str,
         measurement: &str,
     ) -> Result<bool, QueryError> {
-        show.measurement_passes(database, measurement, &self.filter)
+        show.measurement_matches(database, measurement, &self.filter)
     }
 
     pub(super) fn is_always_true(&self) -> bool {
@@ -152,19 +157,19 @@ impl Predicate {
     }
 }
 
-impl Show<'_> {
-    fn measurement_passes(
+impl ShowContext<'_> {
+    fn measurement_matches(
         &self,
         database: &str,
         measurement: &str,
         filter: &SeriesFilter,
     ) -> Result<bool, QueryError> {
-        let passes = |part: &SeriesFilter| self.measurement_passes(database, measurement, part);
+        let is_match = |part: &SeriesFilter| self.measurement_matches(database, measurement, part);
         match filter {
             SeriesFilter::Const(value) => Ok(*value),
             SeriesFilter::And(parts) => {
                 for part in parts {
-                    if !passes(part)? {
+                    if !is_match(part)? {
                         return Ok(false);
                     }
                 }
@@ -172,7 +177,7 @@ impl Show<'_> {
             }
             SeriesFilter::Or(parts) => {
                 for part in parts {
-                    if passes(part)? {
+                    if is_match(part)? {
                         return Ok(true);
                     }
                 }
@@ -180,15 +185,15 @@ impl Show<'_> {
             }
             SeriesFilter::Not(inner) => match &**inner {
                 SeriesFilter::Const(value) => Ok(!value),
-                inner => Ok(self.any_value(database, measurement, inner)? == Some(false)),
+                inner => Ok(self.any_value_matches(database, measurement, inner)? == Some(false)),
             },
-            part => Ok(self.any_value(database, measurement, part)? == Some(true)),
+            part => Ok(self.any_value_matches(database, measurement, part)? == Some(true)),
         }
     }
 
     /// Returns true if any value of a tag matches a comparison; `None` if the measurement lacks the tag, or the
     /// comparison is between two tags.
-    fn any_value(
+    fn any_value_matches(
         &self,
         database: &str,
         measurement: &str,
@@ -198,52 +203,59 @@ impl Show<'_> {
             SeriesFilter::Equal { key, .. } | SeriesFilter::Match { key, .. } => key,
             _ => return Ok(None),
         };
-        if key == NAME {
+        if key == MEASUREMENT_KEY {
             return Ok(Some(comparison.matches(&|_| measurement)));
         }
-        let has_key = |own: &str| own == key;
+        let key_filter = |tag_key: &str| tag_key == key;
         let all = SeriesFilter::Const(true);
-        let any = |filter: &SeriesFilter, passes: &dyn Fn(&str) -> bool| {
-            let wanted = TagValuesWanted {
-                selection: Selection::of(filter),
-                has_key: &has_key,
-                passes,
+        let any_value = |filter: &SeriesFilter, value_filter: &dyn Fn(&str) -> bool| {
+            let request = TagValuesRequest {
+                selection: SeriesSelection::new(filter),
+                key_filter: &key_filter,
+                value_filter,
                 offset: 0,
                 limit: 1,
             };
-            let mut found = false;
+            let mut has_value = false;
             self.schema
-                .tag_values(database, measurement, &wanted, &mut |_, _| found = true)?;
-            Ok::<bool, QueryError>(found)
+                .tag_values(database, measurement, &request, &mut |_, _| {
+                    has_value = true
+                })?;
+            Ok::<bool, QueryError>(has_value)
         };
-        if !any(&all, &|_| true)? {
+        if !any_value(&all, &|_| true)? {
             return Ok(None);
         }
-        any(comparison, &|value| comparison.matches(&|_| value)).map(Some)
+        any_value(comparison, &|value| comparison.matches(&|_| value)).map(Some)
     }
 }
 
 /// Descends one level and fails at the maximum nesting.
-fn below(levels: usize) -> Result<usize, QueryError> {
-    let less = levels.checked_sub(1);
-    less.ok_or_else(|| {
+fn descend(levels: usize) -> Result<usize, QueryError> {
+    let remaining = levels.checked_sub(1);
+    remaining.ok_or_else(|| {
         QueryError::Invalid(format!(
-            "the condition has more than {LEVELS_MAX} levels of nested AND and OR"
+            "the condition has more than {MAX_DEPTH} levels of nested AND and OR"
         ))
     })
 }
 
 fn build(expr: &Expr, levels: usize) -> Result<SeriesFilter, QueryError> {
-    let part = |part: &Expr| build(part, below(levels)?);
+    let build_child = |child: &Expr| build(child, descend(levels)?);
     let (op, lhs, rhs) = match expr {
-        Expr::Paren(inner) => return deeper(|| build(inner, levels)),
+        Expr::Paren(inner) => return ensure_stack(|| build(inner, levels)),
         Expr::Boolean(value) => return Ok(SeriesFilter::Const(*value)),
         Expr::Binary { op, lhs, rhs } => (*op, lhs, rhs),
         _ => return Err(invalid("invalid condition")),
     };
     match op {
-        BinaryOp::And => return Ok(SeriesFilter::And(vec![part(lhs)?, part(rhs)?])),
-        BinaryOp::Or => return Ok(SeriesFilter::Or(vec![part(lhs)?, part(rhs)?])),
+        BinaryOp::And => {
+            return Ok(SeriesFilter::And(vec![
+                build_child(lhs)?,
+                build_child(rhs)?,
+            ]));
+        }
+        BinaryOp::Or => return Ok(SeriesFilter::Or(vec![build_child(lhs)?, build_child(rhs)?])),
         _ if compares_tags(op) => {}
         _ => return Err(invalid("invalid tag comparison operator")),
     }
@@ -264,9 +276,9 @@ fn build(expr: &Expr, levels: usize) -> Result<SeriesFilter, QueryError> {
             pattern: ValuePattern::new(compile_regex(pattern)?),
         },
         // InfluxDB does not compare the values of two tags: `=` requires both tags, `!=` the first without the second.
-        Expr::VarRef { name, .. } if key != NAME && name != NAME => {
-            let other = is_there(name).negated_unless(positive);
-            return Ok(SeriesFilter::And(vec![is_there(&key), other]));
+        Expr::VarRef { name, .. } if key != MEASUREMENT_KEY && name != MEASUREMENT_KEY => {
+            let other = has_tag(name).negated_unless(positive);
+            return Ok(SeriesFilter::And(vec![has_tag(&key), other]));
         }
         Expr::VarRef { name, .. } => SeriesFilter::EqualKeys(key, name.clone()),
         // Tags are strings, so a comparison with a number refers to a field.
@@ -275,16 +287,16 @@ fn build(expr: &Expr, levels: usize) -> Result<SeriesFilter, QueryError> {
     Ok(comparison.negated_unless(positive))
 }
 
-fn check_sides(expr: &Expr) -> Result<(), QueryError> {
+fn check_operands(expr: &Expr) -> Result<(), QueryError> {
     match expr {
-        Expr::Paren(inner) => deeper(|| check_sides(inner)),
+        Expr::Paren(inner) => ensure_stack(|| check_operands(inner)),
         Expr::Binary {
             op: BinaryOp::And | BinaryOp::Or,
             lhs,
             rhs,
-        } => deeper(|| {
-            check_sides(lhs)?;
-            check_sides(rhs)
+        } => ensure_stack(|| {
+            check_operands(lhs)?;
+            check_operands(rhs)
         }),
         Expr::Binary {
             op: op @ (BinaryOp::Eq | BinaryOp::NotEq),
@@ -313,15 +325,15 @@ fn compares_tags(op: BinaryOp) -> bool {
 }
 
 fn build_for_count(expr: &Expr, levels: usize) -> Result<SeriesFilter, QueryError> {
-    let part = |part: &Expr| build_for_count(part, below(levels)?);
+    let build_child = |child: &Expr| build_for_count(child, descend(levels)?);
     match expr {
-        Expr::Paren(inner) => deeper(|| build_for_count(inner, levels)),
+        Expr::Paren(inner) => ensure_stack(|| build_for_count(inner, levels)),
         Expr::Binary {
             op: op @ (BinaryOp::And | BinaryOp::Or),
             lhs,
             rhs,
         } => {
-            let parts = vec![part(lhs)?, part(rhs)?];
+            let parts = vec![build_child(lhs)?, build_child(rhs)?];
             Ok(match op {
                 BinaryOp::And => SeriesFilter::And(parts),
                 _ => SeriesFilter::Or(parts),
@@ -331,8 +343,8 @@ fn build_for_count(expr: &Expr, levels: usize) -> Result<SeriesFilter, QueryErro
         Expr::Binary { op, lhs, rhs } => match (&**lhs, &**rhs) {
             (Expr::VarRef { name: left, .. }, Expr::VarRef { name: right, .. }) => {
                 let equal = SeriesFilter::EqualKeys(left.clone(), right.clone());
-                let both = SeriesFilter::And(vec![equal, is_there(left)]);
-                Ok(both.negated_unless(*op == BinaryOp::Eq))
+                let present_and_equal = SeriesFilter::And(vec![equal, has_tag(left)]);
+                Ok(present_and_equal.negated_unless(*op == BinaryOp::Eq))
             }
             (Expr::VarRef { .. }, Expr::String(_) | Expr::Regex(_))
             | (Expr::String(_) | Expr::Regex(_), Expr::VarRef { .. }) => build(expr, levels),
@@ -343,18 +355,18 @@ fn build_for_count(expr: &Expr, levels: usize) -> Result<SeriesFilter, QueryErro
 }
 
 fn without_fields(filter: &SeriesFilter, is_field: &dyn Fn(&str) -> bool) -> SeriesFilter {
-    let all = |parts: &[SeriesFilter]| -> Vec<SeriesFilter> {
+    let map_parts = |parts: &[SeriesFilter]| -> Vec<SeriesFilter> {
         parts
             .iter()
             .map(|part| without_fields(part, is_field))
             .collect()
     };
     match filter {
-        SeriesFilter::And(parts) => SeriesFilter::And(all(parts)),
-        SeriesFilter::Or(parts) => SeriesFilter::Or(all(parts)),
+        SeriesFilter::And(parts) => SeriesFilter::And(map_parts(parts)),
+        SeriesFilter::Or(parts) => SeriesFilter::Or(map_parts(parts)),
         comparison => {
             let mut keys = Vec::new();
-            keys_of(comparison, &mut keys);
+            collect_keys(comparison, &mut keys);
             match keys.iter().any(|key| is_field(key)) {
                 true => SeriesFilter::Const(true),
                 false => comparison.clone(),
@@ -365,13 +377,13 @@ fn without_fields(filter: &SeriesFilter, is_field: &dyn Fn(&str) -> bool) -> Ser
 
 /// Removes the comparisons with the listed key from a condition.
 fn without_tag_key(filter: &SeriesFilter) -> SeriesFilter {
-    let all = |parts: &[SeriesFilter]| parts.iter().map(without_tag_key).collect();
+    let map_parts = |parts: &[SeriesFilter]| parts.iter().map(without_tag_key).collect();
     match filter {
-        SeriesFilter::And(parts) => SeriesFilter::And(all(parts)),
-        SeriesFilter::Or(parts) => SeriesFilter::Or(all(parts)),
+        SeriesFilter::And(parts) => SeriesFilter::And(map_parts(parts)),
+        SeriesFilter::Or(parts) => SeriesFilter::Or(map_parts(parts)),
         comparison => {
             let mut keys = Vec::new();
-            keys_of(comparison, &mut keys);
+            collect_keys(comparison, &mut keys);
             match keys.iter().any(|key| key == TAG_KEY) {
                 true => SeriesFilter::Const(true),
                 false => comparison.clone(),
@@ -381,12 +393,17 @@ fn without_tag_key(filter: &SeriesFilter) -> SeriesFilter {
 }
 
 /// The part of a condition that consists of the comparisons with matching keys.
-fn part_of(filter: &SeriesFilter, is_meant: &dyn Fn(&[String]) -> bool) -> Option<SeriesFilter> {
-    let all = |parts: &[SeriesFilter]| -> Vec<SeriesFilter> {
-        let parts = parts.iter().filter_map(|part| part_of(part, is_meant));
+fn extract_comparisons(
+    filter: &SeriesFilter,
+    keys_match: &dyn Fn(&[String]) -> bool,
+) -> Option<SeriesFilter> {
+    let map_parts = |parts: &[SeriesFilter]| -> Vec<SeriesFilter> {
+        let parts = parts
+            .iter()
+            .filter_map(|part| extract_comparisons(part, keys_match));
         parts.collect()
     };
-    let joined =
+    let join_parts =
         |mut parts: Vec<SeriesFilter>, join: fn(Vec<SeriesFilter>) -> SeriesFilter| match parts
             .len()
         {
@@ -395,18 +412,18 @@ fn part_of(filter: &SeriesFilter, is_meant: &dyn Fn(&[String]) -> bool) -> Optio
             _ => Some(join(parts)),
         };
     match filter {
-        SeriesFilter::And(parts) => joined(all(parts), SeriesFilter::And),
-        SeriesFilter::Or(parts) => joined(all(parts), SeriesFilter::Or),
+        SeriesFilter::And(parts) => join_parts(map_parts(parts), SeriesFilter::And),
+        SeriesFilter::Or(parts) => join_parts(map_parts(parts), SeriesFilter::Or),
         comparison => {
             let mut keys = Vec::new();
-            keys_of(comparison, &mut keys);
-            is_meant(&keys).then(|| comparison.clone())
+            collect_keys(comparison, &mut keys);
+            keys_match(&keys).then(|| comparison.clone())
         }
     }
 }
 
 /// Matches series that have a tag.
-fn is_there(key: &str) -> SeriesFilter {
+fn has_tag(key: &str) -> SeriesFilter {
     let absent = SeriesFilter::Equal {
         key: key.to_owned(),
         value: String::new(),
@@ -414,22 +431,23 @@ fn is_there(key: &str) -> SeriesFilter {
     absent.negated()
 }
 
-fn where_present(filter: SeriesFilter) -> SeriesFilter {
-    let all = |parts: Vec<SeriesFilter>| parts.into_iter().map(where_present).collect();
+fn require_tags_present(filter: SeriesFilter) -> SeriesFilter {
+    let map_parts =
+        |parts: Vec<SeriesFilter>| parts.into_iter().map(require_tags_present).collect();
     match filter {
         SeriesFilter::Const(_) => filter,
-        SeriesFilter::And(parts) => SeriesFilter::And(all(parts)),
-        SeriesFilter::Or(parts) => SeriesFilter::Or(all(parts)),
+        SeriesFilter::And(parts) => SeriesFilter::And(map_parts(parts)),
+        SeriesFilter::Or(parts) => SeriesFilter::Or(map_parts(parts)),
         comparison => {
             let mut keys = Vec::new();
-            keys_of(&comparison, &mut keys);
-            if keys.iter().any(|key| key == NAME) {
+            collect_keys(&comparison, &mut keys);
+            if keys.iter().any(|key| key == MEASUREMENT_KEY) {
                 return SeriesFilter::Const(false);
             }
             if keys.iter().any(|key| key == TAG_KEY) {
                 return comparison;
             }
-            let mut parts: Vec<SeriesFilter> = keys.iter().map(|key| is_there(key)).collect();
+            let mut parts: Vec<SeriesFilter> = keys.iter().map(|key| has_tag(key)).collect();
             parts.push(comparison);
             SeriesFilter::And(parts)
         }
@@ -437,14 +455,14 @@ fn where_present(filter: SeriesFilter) -> SeriesFilter {
 }
 
 /// Collects the tags that a condition refers to.
-fn keys_of(filter: &SeriesFilter, keys: &mut Vec<String>) {
+fn collect_keys(filter: &SeriesFilter, keys: &mut Vec<String>) {
     match filter {
         SeriesFilter::Const(_) => {}
         SeriesFilter::Equal { key, .. } | SeriesFilter::Match { key, .. } => keys.push(key.clone()),
         SeriesFilter::EqualKeys(left, right) => keys.extend([left.clone(), right.clone()]),
-        SeriesFilter::Not(inner) => keys_of(inner, keys),
+        SeriesFilter::Not(inner) => collect_keys(inner, keys),
         SeriesFilter::And(parts) | SeriesFilter::Or(parts) => {
-            parts.iter().for_each(|part| keys_of(part, keys));
+            parts.iter().for_each(|part| collect_keys(part, keys));
         }
     }
 }
@@ -454,14 +472,14 @@ fn invalid(text: &str) -> QueryError {
 }
 
 /// Evaluates the comparisons with the measurement's name.
-fn with_name(filter: &SeriesFilter, measurement: &str) -> SeriesFilter {
-    let all = |parts: &[SeriesFilter]| -> Vec<SeriesFilter> {
+fn bind_measurement(filter: &SeriesFilter, measurement: &str) -> SeriesFilter {
+    let map_parts = |parts: &[SeriesFilter]| -> Vec<SeriesFilter> {
         parts
             .iter()
-            .map(|part| with_name(part, measurement))
+            .map(|part| bind_measurement(part, measurement))
             .collect()
     };
-    let is_name = |key: &str| key == NAME;
+    let is_name = |key: &str| key == MEASUREMENT_KEY;
     match filter {
         SeriesFilter::Equal { key, .. } | SeriesFilter::Match { key, .. } if is_name(key) => {
             SeriesFilter::Const(filter.matches(&|_| measurement))
@@ -474,9 +492,9 @@ fn with_name(filter: &SeriesFilter, measurement: &str) -> SeriesFilter {
                 value: measurement.to_owned(),
             },
         },
-        SeriesFilter::Not(inner) => with_name(inner, measurement).negated(),
-        SeriesFilter::And(parts) => SeriesFilter::And(all(parts)),
-        SeriesFilter::Or(parts) => SeriesFilter::Or(all(parts)),
+        SeriesFilter::Not(inner) => bind_measurement(inner, measurement).negated(),
+        SeriesFilter::And(parts) => SeriesFilter::And(map_parts(parts)),
+        SeriesFilter::Or(parts) => SeriesFilter::Or(map_parts(parts)),
         other => other.clone(),
     }
 }

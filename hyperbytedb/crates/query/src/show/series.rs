@@ -3,18 +3,21 @@
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
-use influxql::ast::{Show as ShowStatement, ShowMeasurements};
+use influxql::ast::{ShowClauses as ShowStatement, ShowMeasurements};
 use storage::SeriesFilter;
 
-use super::predicate::Predicate;
-use super::{Names, Show, bounds, chunk, measurements_of, most, page, strings};
+use super::predicate::TagPredicate;
+use super::{
+    MeasurementFilter, ShowContext, page_end, paginate, result_chunk, source_measurements,
+    string_column, time_bounds,
+};
 use crate::error::QueryError;
 use crate::expression::column_type;
 use crate::output::SeriesChunk;
 use crate::scan::TableName;
-use crate::schema::Selection;
+use crate::schema::SeriesSelection;
 
-impl Show<'_> {
+impl ShowContext<'_> {
     pub(super) fn measurements(
         &self,
         statement: &ShowMeasurements,
@@ -29,31 +32,32 @@ impl Show<'_> {
                 "query 'SHOW MEASUREMENTS ON *{policy}' not supported. use 'ON *.*' or specify a database"
             )));
         }
-        let condition = self.timeless(statement.condition.as_ref(), "SHOW MEASUREMENTS")?;
-        let predicate = Predicate::of_measurements(condition.as_ref())?;
-        let wanted = Names::of(statement.source.iter())?;
+        let condition =
+            self.condition_without_time(statement.condition.as_ref(), "SHOW MEASUREMENTS")?;
+        let predicate = TagPredicate::for_measurements(condition.as_ref())?;
+        let measurements = MeasurementFilter::new(statement.source.iter())?;
         let mut rows = Vec::new();
-        for (database, policy) in self.places(statement)? {
+        for (database, policy) in self.listed_policies(statement)? {
             self.context.check()?;
-            for name in self.named(&database, policy.as_deref(), &wanted) {
+            for name in self.matching_measurements(&database, policy.as_deref(), &measurements) {
                 if predicate.is_always_true()
-                    || predicate.passes_measurement(self, &database, &name)?
+                    || predicate.matches_measurement(self, &database, &name)?
                 {
                     rows.push((name, database.clone(), policy.clone().unwrap_or_default()));
                 }
             }
         }
-        let rows = page(rows, statement.limit, statement.offset);
+        let rows = paginate(rows, statement.limit, statement.offset);
         if rows.is_empty() {
             return Ok(Vec::new());
         }
-        let names = strings(rows.iter().map(|(name, ..)| name.as_str()));
+        let names = string_column(rows.iter().map(|(name, ..)| name.as_str()));
         if !statement.wildcard_policy && statement.retention_policy.is_none() {
-            return Ok(vec![chunk("measurements", &["name"], vec![names])]);
+            return Ok(vec![result_chunk("measurements", &["name"], vec![names])]);
         }
-        let databases = strings(rows.iter().map(|(_, database, _)| database.as_str()));
-        let policies = strings(rows.iter().map(|(.., policy)| policy.as_str()));
-        Ok(vec![chunk(
+        let databases = string_column(rows.iter().map(|(_, database, _)| database.as_str()));
+        let policies = string_column(rows.iter().map(|(.., policy)| policy.as_str()));
+        Ok(vec![result_chunk(
             "measurements",
             &["name", "database", "retention policy"],
             vec![names, databases, policies],
@@ -62,84 +66,84 @@ impl Show<'_> {
 
     /// The databases and policies that `SHOW MEASUREMENTS` lists. Without a policy, the measurements of a whole
     /// database are listed together.
-    fn places(
+    fn listed_policies(
         &self,
         statement: &ShowMeasurements,
     ) -> Result<Vec<(String, Option<String>)>, QueryError> {
         let databases = if statement.wildcard_database {
             let mut all = self.schema.databases();
-            all.retain(|name| self.context.asker.reads(name));
+            all.retain(|name| self.context.access.can_read(name));
             all
         } else {
             vec![self.database(statement.database.as_deref())?]
         };
         if !statement.wildcard_policy {
             let policy = &statement.retention_policy;
-            let places = databases.into_iter().map(|name| (name, policy.clone()));
-            return Ok(places.collect());
+            let targets = databases.into_iter().map(|name| (name, policy.clone()));
+            return Ok(targets.collect());
         }
-        let mut places = Vec::new();
+        let mut targets = Vec::new();
         for database in databases {
             let policies = self.schema.policies(&database);
             let policies = policies
                 .ok_or_else(|| QueryError::Invalid(format!("unknown database {database}")))?;
             let policies = policies.into_iter().map(|policy| Some(policy.name));
-            places.extend(policies.map(|policy| (database.clone(), policy)));
+            targets.extend(policies.map(|policy| (database.clone(), policy)));
         }
-        Ok(places)
+        Ok(targets)
     }
 
     pub(super) fn has_series(
         &self,
         database: &str,
         name: &str,
-        predicate: &Predicate,
+        predicate: &TagPredicate,
     ) -> Result<bool, QueryError> {
-        let mut found = false;
-        let filter = predicate.of(name);
-        let selection = Selection::of(&filter);
+        let mut has_any = false;
+        let filter = predicate.series_filter(name);
+        let selection = SeriesSelection::new(&filter);
         self.schema.series(database, name, selection, 1, &mut |_| {
-            found = true;
+            has_any = true;
             false
         })?;
-        Ok(found)
+        Ok(has_any)
     }
 
     pub(super) fn series(&self, statement: &ShowStatement) -> Result<Vec<SeriesChunk>, QueryError> {
         let (database, policy) = self.policy(statement.database.as_deref(), &statement.sources)?;
-        let wanted = Names::of(measurements_of(&statement.sources))?;
-        let (condition, range) = self.split(statement.condition.as_ref())?;
-        let predicate = Predicate::new(condition.as_ref())?;
-        let most = most(statement.limit, statement.offset);
-        let time = bounds(range);
-        let named = self.named_policy(&database, &statement.sources)?;
+        let measurements = MeasurementFilter::new(source_measurements(&statement.sources))?;
+        let (condition, range) = self.split_time_range(statement.condition.as_ref())?;
+        let predicate = TagPredicate::new(condition.as_ref())?;
+        let max_keys = page_end(statement.limit, statement.offset);
+        let time = time_bounds(range);
+        let named_policy = self.named_policy(&database, &statement.sources)?;
         // A statement without a policy refers to the default policy only if it has a condition on time.
-        let listed = named.or_else(|| time.map(|_| policy));
+        let listed_policy = named_policy.or_else(|| time.map(|_| policy));
         let mut keys: Vec<String> = Vec::new();
-        for name in self.named(&database, listed.as_deref(), &wanted) {
-            if keys.len() >= most {
+        for name in self.matching_measurements(&database, listed_policy.as_deref(), &measurements) {
+            if keys.len() >= max_keys {
                 break;
             }
             self.context.check()?;
-            let filter = self.listed(&predicate, &database, &name);
-            let selection = Selection {
+            let filter = self.listing_filter(&predicate, &database, &name);
+            let selection = SeriesSelection {
                 filter: &filter,
                 time,
-                policy: listed.as_deref(),
+                policy: listed_policy.as_deref(),
             };
-            let left = most - keys.len();
+            let remaining = max_keys - keys.len();
             self.schema
-                .series(&database, &name, selection, left, &mut |tags| {
+                .series(&database, &name, selection, remaining, &mut |tags| {
                     keys.push(points::series_key(&name, tags));
                     true
                 })?;
         }
-        let keys = page(keys, statement.limit, statement.offset);
+        let keys = paginate(keys, statement.limit, statement.offset);
         if keys.is_empty() {
             return Ok(Vec::new());
         }
-        let column = strings(keys.iter().map(String::as_str));
-        Ok(vec![chunk("", &["key"], vec![column])])
+        let column = string_column(keys.iter().map(String::as_str));
+        Ok(vec![result_chunk("", &["key"], vec![column])])
     }
 
     pub(super) fn field_keys(
@@ -147,12 +151,12 @@ impl Show<'_> {
         statement: &ShowStatement,
     ) -> Result<Vec<SeriesChunk>, QueryError> {
         let (database, policy) = self.policy(statement.database.as_deref(), &statement.sources)?;
-        let wanted = Names::of(measurements_of(&statement.sources))?;
+        let measurements = MeasurementFilter::new(source_measurements(&statement.sources))?;
         let mut out = Vec::new();
-        for name in self.named(&database, Some(&policy), &wanted) {
+        for name in self.matching_measurements(&database, Some(&policy), &measurements) {
             let table = table_name(&database, &policy, &name);
             let fields = self.schema.field_types(&table);
-            let fields = page(fields, statement.limit, statement.offset);
+            let fields = paginate(fields, statement.limit, statement.offset);
             if fields.is_empty() {
                 continue;
             }
@@ -160,18 +164,23 @@ impl Show<'_> {
                 crate::expression::type_name(Some(column_type(*field_type)))
             });
             let columns = vec![
-                strings(fields.iter().map(|(name, _)| name.as_str())),
-                strings(types),
+                string_column(fields.iter().map(|(name, _)| name.as_str())),
+                string_column(types),
             ];
-            out.push(chunk(&name, &["fieldKey", "fieldType"], columns));
+            out.push(result_chunk(&name, &["fieldKey", "fieldType"], columns));
         }
         Ok(out)
     }
 
     /// The condition on a measurement's listed series. The field names are only read if there is a condition.
-    pub(super) fn listed(&self, asked: &Predicate, database: &str, name: &str) -> SeriesFilter {
+    pub(super) fn listing_filter(
+        &self,
+        predicate: &TagPredicate,
+        database: &str,
+        name: &str,
+    ) -> SeriesFilter {
         let fields = LazyCell::new(|| self.field_names(database, name));
-        asked.of_listed(name, &|key| fields.contains(key))
+        predicate.listing_filter(name, &|key| fields.contains(key))
     }
 
     /// The fields of a measurement in all policies.

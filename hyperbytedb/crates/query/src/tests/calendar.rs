@@ -1,6 +1,6 @@
 //! Functions over buckets whose lengths differ: months, and days with a clock change.
 
-use super::memory::Memory;
+use super::memory::MemoryDatabase;
 use super::{SECOND, run};
 use crate::expression::value::Value;
 
@@ -8,8 +8,8 @@ const DAY: i64 = 86_400;
 /// 2026-01-01T00:00:00Z, in seconds.
 const NEW_YEAR: i64 = 1_767_225_600;
 
-fn with_points(points: impl IntoIterator<Item = (i64, f64)>) -> Memory {
-    let mut memory = Memory::with_database("db");
+fn with_points(points: impl IntoIterator<Item = (i64, f64)>) -> MemoryDatabase {
+    let mut memory = MemoryDatabase::with_database("db");
     for (seconds, value) in points {
         let fields = [("v".to_owned(), Value::Float(value))];
         let tags = std::iter::empty().collect();
@@ -19,7 +19,7 @@ fn with_points(points: impl IntoIterator<Item = (i64, f64)>) -> Memory {
 }
 
 /// The second column of a result, joined by spaces.
-fn values(memory: &Memory, query: &str) -> String {
+fn values(memory: &MemoryDatabase, query: &str) -> String {
     let result = run(memory, query);
     let (_, rows) = result.split_once("\"values\":[[").expect(&result);
     let rows = rows.trim_end_matches([']', '}']).split("],[");
@@ -28,7 +28,7 @@ fn values(memory: &Memory, query: &str) -> String {
 }
 
 #[test]
-fn derivative_by_months_is_the_change_per_bucket() {
+fn derivative_by_month_is_change_per_bucket() {
     // The ends of January to March and of May, and a day of the next year.
     let days = [
         (30, 100.0),
@@ -67,7 +67,7 @@ fn derivative_by_months_is_the_change_per_bucket() {
 }
 
 #[test]
-fn derivative_of_points_in_a_monthly_subquery_uses_the_length_of_the_month() {
+fn derivative_in_monthly_subquery_uses_month_length() {
     // A quarter of February lies between the points.
     let memory = with_points([(NEW_YEAR + 31 * DAY, 0.0), (NEW_YEAR + 38 * DAY, 5.0)]);
     let query = "SELECT max(d) FROM (SELECT derivative(v) AS d FROM m) \
@@ -76,7 +76,7 @@ fn derivative_of_points_in_a_monthly_subquery_uses_the_length_of_the_month() {
 }
 
 #[test]
-fn difference_after_a_clock_change_reads_exactly_the_previous_day() {
+fn difference_after_clock_change_reads_previous_day() {
     let memory = with_points((0..365 * 24).map(|hour| (NEW_YEAR + hour * 3600, 1.0)));
     // March 29 has 23 hours, October 25 has 25.
     for (from, to, order, expected) in [

@@ -7,7 +7,7 @@ use arrow_array::{BooleanArray, Float64Array, Int64Array, StringArray};
 use crate::encode::csv::CsvEncoder;
 use crate::encode::json::JsonEncoder;
 use crate::encode::msgpack::MsgpackEncoder;
-use crate::encode::{Encode, Epoch, Message, Options};
+use crate::encode::{Encode, EncodeOptions, Epoch, ResultMessage};
 use crate::expression::column::Column;
 use crate::output::{SeriesChunk, SeriesKey};
 
@@ -31,7 +31,7 @@ fn encode(encoder: &mut dyn Encode, chunks: &[SeriesChunk], error: Option<&str>)
     let mut out = Vec::new();
     encoder.begin_statement(0, None, &[], &mut out);
     for chunk in chunks {
-        encoder.chunk(chunk, &mut out);
+        encoder.write_chunk(chunk, &mut out);
     }
     encoder.end_statement(error, &mut out);
     encoder.finish(&mut out);
@@ -39,14 +39,18 @@ fn encode(encoder: &mut dyn Encode, chunks: &[SeriesChunk], error: Option<&str>)
 }
 
 #[test]
-fn json_joins_chunks_of_a_series() {
+fn json_joins_chunks_of_same_series() {
     let chunks = [
         chunk("a", vec![0], vec![Some(1.0)]),
         chunk("a", vec![1_500_000_000], vec![None]),
         chunk("b", vec![0], vec![Some(f64::INFINITY)]),
     ];
     assert_eq!(
-        encode(&mut JsonEncoder::new(Options::default()), &chunks, None),
+        encode(
+            &mut JsonEncoder::new(EncodeOptions::default()),
+            &chunks,
+            None
+        ),
         concat!(
             r#"{"results":[{"statement_id":0,"series":[{"name":"cpu","tags":{"host":"a"},"columns":["time","v"],"#,
             r#""values":[["1970-01-01T00:00:00Z",1],["1970-01-01T00:00:01.5Z",null]]},"#,
@@ -57,17 +61,21 @@ fn json_joins_chunks_of_a_series() {
 }
 
 #[test]
-fn json_escapes_as_go_does() {
-    let mut one = chunk("", vec![], vec![]);
-    one.times = None;
-    one.columns = Arc::new(vec!["<&>".to_owned(), "b".to_owned(), "i".to_owned()]);
-    one.values = vec![
+fn json_escaping_matches_go() {
+    let mut series = chunk("", vec![], vec![]);
+    series.times = None;
+    series.columns = Arc::new(vec!["<&>".to_owned(), "b".to_owned(), "i".to_owned()]);
+    series.values = vec![
         Column::String(StringArray::from(vec!["a\"\\\n\t\u{1}\u{2028}ü€"])),
         Column::Boolean(BooleanArray::from(vec![true])),
         Column::Integer(Int64Array::from(vec![i64::MIN])),
     ];
     assert_eq!(
-        encode(&mut JsonEncoder::new(Options::default()), &[one], None),
+        encode(
+            &mut JsonEncoder::new(EncodeOptions::default()),
+            &[series],
+            None
+        ),
         concat!(
             r#"{"results":[{"statement_id":0,"series":[{"name":"cpu","columns":["\u003c\u0026\u003e","b","i"],"#,
             r#""values":[["a\"\\\n\t\u0001\u2028ü€",true,-9223372036854775808]]}]}]}"#,
@@ -77,11 +85,11 @@ fn json_escapes_as_go_does() {
 }
 
 #[test]
-fn json_is_indented_by_four() {
-    let options = Options {
+fn pretty_json_indents_four_spaces() {
+    let options = EncodeOptions {
         pretty: true,
         epoch: Epoch::Seconds,
-        ..Options::default()
+        ..EncodeOptions::default()
     };
     let chunks = [chunk("a", vec![-1_500_000_000], vec![Some(0.5)])];
     let expected = r#"{
@@ -117,11 +125,11 @@ fn json_is_indented_by_four() {
 }
 
 #[test]
-fn json_chunks_say_what_follows() {
-    let options = Options {
+fn chunked_json_marks_partial_results() {
+    let options = EncodeOptions {
         chunk_rows: Some(2),
         epoch: Epoch::Nanoseconds,
-        ..Options::default()
+        ..EncodeOptions::default()
     };
     let chunks = [
         chunk("a", vec![1, 2, 3], vec![Some(1.0), Some(2.0), Some(3.0)]),
@@ -141,9 +149,9 @@ fn json_chunks_say_what_follows() {
 
 #[test]
 fn json_has_messages_and_errors() {
-    let mut encoder = JsonEncoder::new(Options::default());
+    let mut encoder = JsonEncoder::new(EncodeOptions::default());
     let mut out = Vec::new();
-    let message = Message {
+    let message = ResultMessage {
         level: "warning".to_owned(),
         text: "deprecated".to_owned(),
     };
@@ -162,22 +170,26 @@ fn json_has_messages_and_errors() {
 }
 
 #[test]
-fn csv_has_a_header_and_escaped_tags() {
+fn csv_has_header_and_escaped_tags() {
     let chunks = [
         chunk("a b", vec![1], vec![Some(1e21)]),
         chunk("c,d", vec![2], vec![None]),
     ];
     assert_eq!(
-        encode(&mut CsvEncoder::new(Options::default()), &chunks, None),
+        encode(
+            &mut CsvEncoder::new(EncodeOptions::default()),
+            &chunks,
+            None
+        ),
         "name,tags,time,v\ncpu,host=a\\ b,1,1000000000000000000000\ncpu,\"host=c\\,d\",2,\n"
     );
 }
 
 #[test]
-fn times_are_text_in_every_format_when_asked_for() {
-    let options = Options {
+fn text_epoch_writes_rfc3339_in_every_format() {
+    let options = EncodeOptions {
         epoch: Epoch::Text,
-        ..Options::default()
+        ..EncodeOptions::default()
     };
     let chunks = [chunk("a", vec![1_500_000_000], vec![Some(1.0)])];
     let text = "1970-01-01T00:00:01.5Z";
@@ -190,34 +202,38 @@ fn times_are_text_in_every_format_when_asked_for() {
     let mut encoder = MsgpackEncoder::new(options);
     let mut out = Vec::new();
     encoder.begin_statement(0, None, &[], &mut out);
-    encoder.chunk(&chunks[0], &mut out);
+    encoder.write_chunk(&chunks[0], &mut out);
     encoder.end_statement(None, &mut out);
     encoder.finish(&mut out);
     // A string of 22 bytes.
-    let wanted = [b"\xb6", text.as_bytes()].concat();
+    let expected = [b"\xb6", text.as_bytes()].concat();
     assert!(
-        out.windows(wanted.len()).any(|at| at == wanted),
+        out.windows(expected.len()).any(|window| window == expected),
         "{out:02x?}"
     );
 }
 
 #[test]
-fn csv_repeats_the_header_where_the_columns_change() {
+fn csv_repeats_header_when_columns_change() {
     let mut other = chunk("b", vec![2], vec![Some(2.0)]);
     other.columns = Arc::new(vec!["time".to_owned(), "w".to_owned()]);
     let chunks = [chunk("a", vec![1], vec![Some(1.0)]), other];
     assert_eq!(
-        encode(&mut CsvEncoder::new(Options::default()), &chunks, None),
+        encode(
+            &mut CsvEncoder::new(EncodeOptions::default()),
+            &chunks,
+            None
+        ),
         "name,tags,time,v\ncpu,host=a,1,1\n\nname,tags,time,w\ncpu,host=b,2,2\n"
     );
 }
 
 #[test]
-fn msgpack_times_are_an_extension() {
-    let mut encoder = MsgpackEncoder::new(Options::default());
+fn msgpack_times_use_extension_type() {
+    let mut encoder = MsgpackEncoder::new(EncodeOptions::default());
     let mut out = Vec::new();
     encoder.begin_statement(0, None, &[], &mut out);
-    encoder.chunk(&chunk("", vec![1_000_000_002], vec![Some(1.0)]), &mut out);
+    encoder.write_chunk(&chunk("", vec![1_000_000_002], vec![Some(1.0)]), &mut out);
     encoder.end_statement(None, &mut out);
     encoder.finish(&mut out);
     let time = [0xc7, 12, 5, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 2];
@@ -228,16 +244,20 @@ fn msgpack_times_are_an_extension() {
 }
 
 #[test]
-fn large_results_encode_fast_enough_to_stream() {
+fn json_encodes_all_rows_of_large_result() {
     let rows = 1000_i64;
     let column = Column::Float(
         (0..rows)
             .map(|row| row as f64 * 0.37)
             .collect::<Float64Array>(),
     );
-    let mut one = chunk("", (0..rows).collect(), Vec::new());
-    one.columns = Arc::new((0..21).map(|place| format!("c{place}")).collect());
-    one.values = vec![column; 20];
-    let text = encode(&mut JsonEncoder::new(Options::default()), &[one], None);
+    let mut series = chunk("", (0..rows).collect(), Vec::new());
+    series.columns = Arc::new((0..21).map(|index| format!("c{index}")).collect());
+    series.values = vec![column; 20];
+    let text = encode(
+        &mut JsonEncoder::new(EncodeOptions::default()),
+        &[series],
+        None,
+    );
     assert_eq!(text.matches("],[").count(), 999);
 }

@@ -3,7 +3,7 @@
 use super::{run, sample};
 
 #[test]
-fn every_scan_is_named_once() {
+fn explain_lists_each_scan_once() {
     let text = run(
         &sample(),
         "EXPLAIN SELECT mean(m) FROM (SELECT max(v) AS m FROM cpu WHERE host = 'a' AND time < 50s GROUP BY time(10s), host)",
@@ -22,7 +22,7 @@ fn every_scan_is_named_once() {
 }
 
 #[test]
-fn analyze_counts_what_the_scans_deliver() {
+fn explain_analyze_counts_returned_rows() {
     let memory = sample();
     let select = "SELECT v FROM cpu WHERE host = 'a'";
     let rows = run(&memory, select).matches("],[").count() + 1;
@@ -37,7 +37,7 @@ fn analyze_counts_what_the_scans_deliver() {
 }
 
 #[test]
-fn what_cannot_be_selected_cannot_be_explained() {
+fn explain_reports_invalid_or_empty_select() {
     let text = run(&sample(), "EXPLAIN SELECT mean(v), i FROM cpu");
     assert!(
         text.contains("mixing aggregate and non-aggregate"),
@@ -48,7 +48,7 @@ fn what_cannot_be_selected_cannot_be_explained() {
 }
 
 #[test]
-fn a_limit_of_buckets_is_explained_by_the_scan_that_happens() {
+fn explain_with_limit_shows_narrowed_scan() {
     let select =
         "SELECT mean(v) FROM cpu WHERE time >= 0s AND time < 1000s GROUP BY time(10s) LIMIT 1";
     for explain in ["EXPLAIN", "EXPLAIN ANALYZE"] {

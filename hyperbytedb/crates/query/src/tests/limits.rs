@@ -5,24 +5,24 @@ use std::sync::atomic::Ordering;
 use super::{SECOND, context, run_with, sample};
 
 #[test]
-fn filling_without_end_is_refused() {
+fn unbounded_fill_hits_memory_limit() {
     let memory = sample();
     let mut context = context();
     context.now_ns = 1_700_000_000 * SECOND;
-    let answer = run_with(
+    let response = run_with(
         &memory,
         "SELECT mean(v) FROM cpu GROUP BY time(1ms)",
         &context,
     );
     assert!(
-        answer.contains("query stopped: it needs more than"),
-        "{answer}"
+        response.contains("query stopped: it needs more than"),
+        "{response}"
     );
 }
 
 /// Millisecond buckets since 1970 number more than 10^12.
 #[test]
-fn buckets_that_a_limit_leaves_out_are_not_made() {
+fn buckets_beyond_limit_are_not_created() {
     let memory = sample();
     let mut context = context();
     context.now_ns = 1_700_000_000 * SECOND;
@@ -64,51 +64,58 @@ fn buckets_that_a_limit_leaves_out_are_not_made() {
 
 /// Like InfluxDB, statements may nest as deeply as their length allows.
 #[test]
-fn deep_expressions_are_executed() {
+fn deeply_nested_expressions_do_not_overflow_stack() {
     const DEPTH: usize = 10_000;
-    let within = |open: &str, inner: &str, close: &str| {
+    let nest = |open: &str, inner: &str, close: &str| {
         format!("{}{inner}{}", open.repeat(DEPTH), close.repeat(DEPTH))
     };
     let run = move || {
         let memory = sample();
         let context = context();
-        let answer = |query: String| run_with(&memory, &query, &context);
-        let v = |rows: &str| {
+        let run_query = |query: String| run_with(&memory, &query, &context);
+        let expected = |rows: &str| {
             format!(r#""series":[{{"name":"cpu","columns":["time","x"],"values":[{rows}]}}]"#)
         };
-        let select = |item: String| answer(format!("SELECT {item} AS x FROM cpu WHERE time = 0"));
-        assert_eq!(select(within("(", "v", ")")), v("[0,1]"));
-        assert_eq!(select(within("abs(", "v", ")")), v("[0,1]"));
-        assert_eq!(select(within("(1 + ", "v", ")")), v("[0,10001]"));
-        assert_eq!(select(vec!["v"; DEPTH].join(" + ")), v("[0,10000]"));
-        assert_eq!(select(vec!["max(v)"; DEPTH].join(" + ")), v("[0,10000]"));
-        assert_eq!(select(within("(", "max(v)", ")")), v("[0,1]"));
+        let select =
+            |item: String| run_query(format!("SELECT {item} AS x FROM cpu WHERE time = 0"));
+        assert_eq!(select(nest("(", "v", ")")), expected("[0,1]"));
+        assert_eq!(select(nest("abs(", "v", ")")), expected("[0,1]"));
+        assert_eq!(select(nest("(1 + ", "v", ")")), expected("[0,10001]"));
+        assert_eq!(select(vec!["v"; DEPTH].join(" + ")), expected("[0,10000]"));
+        assert_eq!(
+            select(vec!["max(v)"; DEPTH].join(" + ")),
+            expected("[0,10000]")
+        );
+        assert_eq!(select(nest("(", "max(v)", ")")), expected("[0,1]"));
         let filtered =
-            |condition: String| answer(format!("SELECT v AS x FROM cpu WHERE {condition}"));
-        assert_eq!(filtered(within("(", "v > 6", ")")), v("[40,7]"));
+            |condition: String| run_query(format!("SELECT v AS x FROM cpu WHERE {condition}"));
+        assert_eq!(filtered(nest("(", "v > 6", ")")), expected("[40,7]"));
         assert_eq!(
             filtered(format!("{} = 70000", vec!["v"; DEPTH].join(" + "))),
-            v("[40,7]")
+            expected("[40,7]")
         );
         // Alternates `AND` and `OR`, so that the condition cannot be flattened.
-        let turns = format!(
+        let alternating = format!(
             "{}host = 'c'{}",
             "(host = 'x' OR (v > 0 AND ".repeat(DEPTH / 2),
             "))".repeat(DEPTH / 2)
         );
-        assert_eq!(filtered(turns.clone()), v("[40,7]"));
-        let outer = format!("SELECT x FROM (SELECT v AS x, host FROM cpu) WHERE {turns}");
-        assert_eq!(answer(outer.replace("v > 0", "x > 0")), v("[40,7]"));
-        let refused = answer(format!(
+        assert_eq!(filtered(alternating.clone()), expected("[40,7]"));
+        let outer = format!("SELECT x FROM (SELECT v AS x, host FROM cpu) WHERE {alternating}");
+        assert_eq!(
+            run_query(outer.replace("v > 0", "x > 0")),
+            expected("[40,7]")
+        );
+        let rejection = run_query(format!(
             "SHOW SERIES WHERE {}",
-            turns.replace("v > 0", "a = ''")
+            alternating.replace("v > 0", "a = ''")
         ));
-        assert!(refused.contains("more than 500 levels"), "{refused}");
-        let shown = answer(format!(
+        assert!(rejection.contains("more than 500 levels"), "{rejection}");
+        let tag_keys = run_query(format!(
             "SHOW TAG KEYS WHERE {}",
-            within("(", "host = 'c'", ")")
+            nest("(", "host = 'c'", ")")
         ));
-        assert!(shown.contains("host"), "{shown}");
+        assert!(tag_keys.contains("host"), "{tag_keys}");
     };
     // No more stack than a thread of the runtime has.
     let thread = std::thread::Builder::new().stack_size(1 << 20).spawn(run);
@@ -116,7 +123,7 @@ fn deep_expressions_are_executed() {
 }
 
 #[test]
-fn buckets_are_limited() {
+fn too_many_buckets_are_rejected() {
     let memory = sample();
     let mut context = context();
     context.buckets_max = 3;
@@ -128,12 +135,12 @@ fn buckets_are_limited() {
 }
 
 #[test]
-fn rows_that_are_kept_count() {
+fn buffered_rows_count_toward_memory_limit() {
     let memory = sample();
     let mut context = context();
     context.memory_bytes_max = 40;
-    let answer = run_with(&memory, "SELECT mode(v) FROM cpu", &context);
-    assert!(answer.contains("query stopped"), "{answer}");
+    let response = run_with(&memory, "SELECT mode(v) FROM cpu", &context);
+    assert!(response.contains("query stopped"), "{response}");
 }
 
 #[test]
@@ -141,6 +148,6 @@ fn killed_queries_stop() {
     let memory = sample();
     let context = context();
     context.cancelled.store(true, Ordering::Relaxed);
-    let answer = run_with(&memory, "SELECT v FROM cpu", &context);
-    assert_eq!(answer, r#""error":"query interrupted""#);
+    let response = run_with(&memory, "SELECT v FROM cpu", &context);
+    assert_eq!(response, r#""error":"query interrupted""#);
 }

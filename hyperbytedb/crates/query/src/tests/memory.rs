@@ -13,10 +13,10 @@ use crate::expression::Expression;
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
 use crate::scan::{
-    Aggregate, AggregateFunction, Batches, FieldType, Output, Reader, Scan, ScanPlan, TableName,
-    TimeBounds, Window,
+    AggregateCall, AggregateFunction, Batches, BucketInterval, FieldType, Scan, ScanOutput,
+    ScanPlan, ScanReader, TableName, TimeBounds,
 };
-use crate::schema::{PolicyInfo, SchemaView, Selection, TableInfo, Tag, TagValuesWanted};
+use crate::schema::{PolicyInfo, SchemaView, SeriesSelection, TableInfo, Tag, TagValuesRequest};
 
 type Tags = Vec<(String, String)>;
 
@@ -42,20 +42,20 @@ pub struct Database {
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct Memory {
+pub struct MemoryDatabase {
     pub databases: BTreeMap<String, Database>,
     /// The number of rows per batch.
     pub batch_rows: usize,
 }
 
-fn type_of(value: &Value) -> Option<FieldType> {
+fn value_type(value: &Value) -> Option<FieldType> {
     Some(match value {
         Value::Float(_) => FieldType::Float,
         Value::Integer(_) => FieldType::Integer,
         Value::Unsigned(_) => FieldType::Unsigned,
         Value::String(_) => FieldType::String,
         Value::Boolean(_) => FieldType::Boolean,
-        Value::Texts(_) | Value::Null => return None,
+        Value::StringList(_) | Value::Null => return None,
     })
 }
 
@@ -69,12 +69,12 @@ fn column_type(field_type: FieldType) -> DataType {
     }
 }
 
-impl Memory {
+impl MemoryDatabase {
     /// Creates a database with the policy `autogen`.
-    pub fn with_database(name: &str) -> Memory {
-        let mut memory = Memory {
+    pub fn with_database(name: &str) -> MemoryDatabase {
+        let mut memory = MemoryDatabase {
             batch_rows: 7,
-            ..Memory::default()
+            ..MemoryDatabase::default()
         };
         memory.create_database(name);
         memory
@@ -115,27 +115,27 @@ impl Memory {
             .tables
             .entry((policy.to_owned(), measurement.to_owned()))
             .or_default();
-        let mut kept = BTreeMap::new();
+        let mut accepted = BTreeMap::new();
         for (name, value) in fields {
-            let Some(field_type) = type_of(value) else {
+            let Some(field_type) = value_type(value) else {
                 continue;
             };
             if *table.types.entry(name.clone()).or_insert(field_type) == field_type {
-                kept.insert(name.clone(), value.clone());
+                accepted.insert(name.clone(), value.clone());
             }
         }
-        if kept.is_empty() {
+        if accepted.is_empty() {
             return;
         }
         let mut sorted = tags.clone();
         sorted.sort();
-        let same = |row: &&mut Row| row.time == time && row.tags == sorted;
-        match table.rows.iter_mut().find(same) {
-            Some(row) => row.fields.extend(kept),
+        let is_same_point = |row: &&mut Row| row.time == time && row.tags == sorted;
+        match table.rows.iter_mut().find(is_same_point) {
+            Some(row) => row.fields.extend(accepted),
             None => table.rows.push(Row {
                 tags: sorted,
                 time,
-                fields: kept,
+                fields: accepted,
             }),
         }
     }
@@ -149,14 +149,14 @@ impl Memory {
 }
 
 /// The start of the shard that contains a time. Weeks begin on Monday.
-fn shard(time: i64, duration: i64) -> i64 {
+fn shard_start(time: i64, duration: i64) -> i64 {
     let year_one = 62_135_596_800_i128 * 1_000_000_000;
-    let into = (i128::from(time) + year_one).rem_euclid(i128::from(duration));
-    i64::try_from(i128::from(time) - into).unwrap_or(i64::MIN)
+    let offset = (i128::from(time) + year_one).rem_euclid(i128::from(duration));
+    i64::try_from(i128::from(time) - offset).unwrap_or(i64::MIN)
 }
 
-impl SchemaView for Memory {
-    fn series_in_all(&self) -> u64 {
+impl SchemaView for MemoryDatabase {
+    fn total_series(&self) -> u64 {
         0
     }
 
@@ -175,8 +175,8 @@ impl SchemaView for Memory {
         let mut names: Vec<String> = database
             .tables
             .iter()
-            .filter(|((own, _), table)| {
-                policy.is_none_or(|policy| policy == own) && !table.rows.is_empty()
+            .filter(|((table_policy, _), table)| {
+                policy.is_none_or(|policy| policy == table_policy) && !table.rows.is_empty()
             })
             .map(|((_, name), _)| name.clone())
             .collect();
@@ -188,11 +188,11 @@ impl SchemaView for Memory {
     fn has_measurement(&self, database: &str, policy: Option<&str>, name: &str) -> bool {
         self.measurements(database, policy)
             .iter()
-            .any(|own| own == name)
+            .any(|measurement| measurement == name)
     }
 
     fn table(&self, table: &TableName) -> Option<TableInfo> {
-        let data = Memory::table(self, table)?;
+        let data = MemoryDatabase::table(self, table)?;
         let mut tag_keys: Vec<String> = data
             .rows
             .iter()
@@ -212,12 +212,12 @@ impl SchemaView for Memory {
             .policies(&table.database)
             .and_then(|all| all.into_iter().find(|p| p.name == table.policy))
             .map_or(604_800_000_000_000, |policy| policy.shard_duration_ns);
-        let Some(data) = Memory::table(self, table) else {
+        let Some(data) = MemoryDatabase::table(self, table) else {
             return Vec::new();
         };
         let present = |name: &str| {
             data.rows.iter().any(|row| {
-                let start = shard(row.time, duration);
+                let start = shard_start(row.time, duration);
                 row.fields.contains_key(name)
                     && start <= time.max
                     && start.saturating_add(duration) > time.min
@@ -234,13 +234,13 @@ impl SchemaView for Memory {
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
+        selection: SeriesSelection<'_>,
         limit: usize,
         visit: &mut dyn FnMut(&[Tag<'_>]) -> bool,
     ) -> Result<(), QueryError> {
-        let all = self.selected(database, measurement, selection);
+        let series = self.select_series(database, measurement, selection);
         let borrowed = |(key, value): &(String, String)| (key.clone().into(), value.clone().into());
-        let pairs = all
+        let pairs = series
             .iter()
             .map(|tags| tags.iter().map(borrowed).collect::<Vec<Tag<'_>>>());
         pairs.take(limit).all(|tags| visit(&tags));
@@ -251,19 +251,19 @@ impl SchemaView for Memory {
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
+        selection: SeriesSelection<'_>,
     ) -> Result<usize, QueryError> {
-        Ok(self.selected(database, measurement, selection).len())
+        Ok(self.select_series(database, measurement, selection).len())
     }
 
     fn tag_keys(
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
+        selection: SeriesSelection<'_>,
     ) -> Result<Vec<String>, QueryError> {
-        let all = self.selected(database, measurement, selection);
-        let keys: BTreeSet<String> = all.into_iter().flatten().map(|(key, _)| key).collect();
+        let series = self.select_series(database, measurement, selection);
+        let keys: BTreeSet<String> = series.into_iter().flatten().map(|(key, _)| key).collect();
         Ok(keys.into_iter().collect())
     }
 
@@ -271,15 +271,16 @@ impl SchemaView for Memory {
         &self,
         database: &str,
         measurement: &str,
-        wanted: &TagValuesWanted<'_>,
+        request: &TagValuesRequest<'_>,
         visit: &mut dyn FnMut(&str, &str),
     ) -> Result<(), QueryError> {
-        let all = self.selected(database, measurement, wanted.selection);
-        let pairs: BTreeSet<(String, String)> = all.into_iter().flatten().collect();
-        let meant =
-            |(key, value): &(String, String)| (wanted.has_key)(key) && (wanted.passes)(value);
-        let meant = pairs.into_iter().filter(meant);
-        for (key, value) in meant.skip(wanted.offset).take(wanted.limit) {
+        let series = self.select_series(database, measurement, request.selection);
+        let pairs: BTreeSet<(String, String)> = series.into_iter().flatten().collect();
+        let is_match = |(key, value): &(String, String)| {
+            (request.key_filter)(key) && (request.value_filter)(value)
+        };
+        let matching = pairs.into_iter().filter(is_match);
+        for (key, value) in matching.skip(request.offset).take(request.limit) {
             visit(&key, &value);
         }
         Ok(())
@@ -289,60 +290,68 @@ impl SchemaView for Memory {
         &self,
         database: &str,
         measurement: &str,
-        selection: Selection<'_>,
-        has_key: &dyn Fn(&str) -> bool,
+        selection: SeriesSelection<'_>,
+        key_filter: &dyn Fn(&str) -> bool,
     ) -> Result<usize, QueryError> {
-        let all = self.selected(database, measurement, selection);
-        let pairs = all.into_iter().flatten().filter(|(key, _)| has_key(key));
+        let series = self.select_series(database, measurement, selection);
+        let pairs = series
+            .into_iter()
+            .flatten()
+            .filter(|(key, _)| key_filter(key));
         let values: BTreeSet<String> = pairs.map(|(_, value)| value).collect();
         Ok(values.len())
     }
 }
 
-impl Memory {
-    fn selected(&self, database: &str, measurement: &str, selection: Selection<'_>) -> Vec<Tags> {
+impl MemoryDatabase {
+    fn select_series(
+        &self,
+        database: &str,
+        measurement: &str,
+        selection: SeriesSelection<'_>,
+    ) -> Vec<Tags> {
         let Some(database) = self.databases.get(database) else {
             return Vec::new();
         };
-        let passes = |row: &&Row| {
+        let is_selected = |row: &&Row| {
             selection
                 .time
                 .is_none_or(|time| (time.min..=time.max).contains(&row.time))
                 && selection.filter.matches(&|key| {
-                    let found = row.tags.iter().find(|(own, _)| own == key);
-                    found.map_or("", |(_, value)| value.as_str())
+                    let tag = row.tags.iter().find(|(tag_key, _)| tag_key == key);
+                    tag.map_or("", |(_, value)| value.as_str())
                 })
         };
-        let mut all: Vec<Tags> = database
+        let mut series: Vec<Tags> = database
             .tables
             .iter()
-            .filter(|((own, name), _)| {
-                name == measurement && selection.policy.is_none_or(|policy| policy == own)
+            .filter(|((table_policy, name), _)| {
+                name == measurement && selection.policy.is_none_or(|policy| policy == table_policy)
             })
-            .flat_map(|(_, table)| table.rows.iter().filter(passes))
+            .flat_map(|(_, table)| table.rows.iter().filter(is_selected))
             .map(|row| row.tags.clone())
             .collect();
         let key = |tags: &Tags| {
             let parts: Vec<String> = tags.iter().map(|(k, v)| format!(",{k}={v}")).collect();
             parts.concat()
         };
-        all.sort_by_key(key);
-        all.dedup();
-        all
+        series.sort_by_key(key);
+        series.dedup();
+        series
     }
 }
 
 impl Row {
     fn tag(&self, key: &str) -> String {
-        let found = self.tags.iter().find(|(own, _)| own == key);
-        found.map(|(_, value)| value.clone()).unwrap_or_default()
+        let tag = self.tags.iter().find(|(tag_key, _)| tag_key == key);
+        tag.map(|(_, value)| value.clone()).unwrap_or_default()
     }
 }
 
-impl Reader for Memory {
+impl ScanReader for MemoryDatabase {
     fn scan(&self, scan: &Scan, _context: &QueryContext) -> Result<Batches, QueryError> {
         let empty = Table::default();
-        let table = Memory::table(self, &scan.table).unwrap_or(&empty);
+        let table = MemoryDatabase::table(self, &scan.table).unwrap_or(&empty);
         let in_time = |row: &&Row| scan.time.min <= row.time && row.time <= scan.time.max;
         let mut rows: Vec<&Row> = table.rows.iter().filter(in_time).collect();
         if let Some(condition) = &scan.filter {
@@ -376,16 +385,16 @@ impl Reader for Memory {
                 group.reverse();
             }
         }
-        let mut lines = Lines::new(scan);
+        let mut builder = ResultBuilder::new(scan);
         for (key, group) in &groups {
             match &scan.output {
-                Output::Rows { .. } => lines.rows(key, group, &scan.output),
-                Output::Aggregates { window, calls } => {
-                    lines.aggregates(key, group, *window, calls, scan);
+                ScanOutput::Rows { .. } => builder.push_rows(key, group, &scan.output),
+                ScanOutput::Aggregates { window, calls } => {
+                    builder.push_aggregates(key, group, *window, calls, scan);
                 }
             }
         }
-        let batch = lines.finish()?;
+        let batch = builder.finish()?;
         let step = self.batch_rows.max(1);
         let batches: Vec<_> = (0..batch.num_rows())
             .step_by(step)
@@ -399,7 +408,7 @@ impl Reader for Memory {
         scan: &Scan,
         _context: &QueryContext,
     ) -> Result<Option<ScanPlan>, QueryError> {
-        Ok(Memory::table(self, &scan.table).map(|_| ScanPlan {
+        Ok(MemoryDatabase::table(self, &scan.table).map(|_| ScanPlan {
             executor: "memory",
             ..ScanPlan::default()
         }))
@@ -407,21 +416,21 @@ impl Reader for Memory {
 }
 
 /// The result, column by column.
-struct Lines {
+struct ResultBuilder {
     dimensions: Vec<Vec<String>>,
     times: Vec<i64>,
     columns: Vec<ColumnBuilder>,
 }
 
-impl Lines {
-    fn new(scan: &Scan) -> Lines {
+impl ResultBuilder {
+    fn new(scan: &Scan) -> ResultBuilder {
         let types: Vec<DataType> = match &scan.output {
-            Output::Rows { fields, tags, .. } => fields
+            ScanOutput::Rows { fields, tags, .. } => fields
                 .iter()
                 .map(|field| column_type(field.field_type))
                 .chain(tags.iter().map(|_| DataType::String))
                 .collect(),
-            Output::Aggregates { calls, .. } => calls
+            ScanOutput::Aggregates { calls, .. } => calls
                 .iter()
                 .flat_map(|call| {
                     let value = match call.function {
@@ -438,7 +447,7 @@ impl Lines {
                 })
                 .collect(),
         };
-        Lines {
+        ResultBuilder {
             dimensions: vec![Vec::new(); scan.dimensions.len()],
             times: Vec::new(),
             columns: types
@@ -448,15 +457,15 @@ impl Lines {
         }
     }
 
-    fn begin(&mut self, key: &[String], time: i64) {
+    fn begin_row(&mut self, key: &[String], time: i64) {
         for (column, value) in self.dimensions.iter_mut().zip(key) {
             column.push(value.clone());
         }
         self.times.push(time);
     }
 
-    fn rows(&mut self, key: &[String], group: &[&Row], output: &Output) {
-        let Output::Rows {
+    fn push_rows(&mut self, key: &[String], group: &[&Row], output: &ScanOutput) {
+        let ScanOutput::Rows {
             fields,
             tags,
             limit,
@@ -465,13 +474,13 @@ impl Lines {
         else {
             return;
         };
-        let mut left = limit.unwrap_or(u64::MAX);
+        let mut remaining = limit.unwrap_or(u64::MAX);
         for row in group {
-            if left == 0 || !fields.iter().any(|f| row.fields.contains_key(&f.name)) {
+            if remaining == 0 || !fields.iter().any(|f| row.fields.contains_key(&f.name)) {
                 continue;
             }
-            left -= 1;
-            self.begin(key, row.time);
+            remaining -= 1;
+            self.begin_row(key, row.time);
             let values = fields
                 .iter()
                 .map(|field| {
@@ -485,12 +494,12 @@ impl Lines {
         }
     }
 
-    fn aggregates(
+    fn push_aggregates(
         &mut self,
         key: &[String],
         group: &[&Row],
-        window: Option<Window>,
-        calls: &[Aggregate],
+        window: Option<BucketInterval>,
+        calls: &[AggregateCall],
         scan: &Scan,
     ) {
         let start = |time: i64| match window {
@@ -513,18 +522,18 @@ impl Lines {
             if results.iter().all(Option::is_none) {
                 continue;
             }
-            self.begin(key, start);
-            let mut place = 0;
+            self.begin_row(key, start);
+            let mut index = 0;
             for (call, result) in calls.iter().zip(results) {
                 let (time, value) = match result {
                     Some((time, value)) => (Value::Integer(time), value),
                     None => (Value::Null, Value::Null),
                 };
-                self.columns[place].push(&value);
-                place += 1;
+                self.columns[index].push(&value);
+                index += 1;
                 if call.with_time {
-                    self.columns[place].push(&time);
-                    place += 1;
+                    self.columns[index].push(&time);
+                    index += 1;
                 }
             }
         }
@@ -540,14 +549,14 @@ impl Lines {
         let fields: Vec<Field> = arrays
             .iter()
             .enumerate()
-            .map(|(place, array)| Field::new(format!("c{place}"), array.data_type().clone(), true))
+            .map(|(index, array)| Field::new(format!("c{index}"), array.data_type().clone(), true))
             .collect();
         RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays)
             .map_err(|error| QueryError::Internal(error.to_string()))
     }
 }
 
-fn less(a: &Value, b: &Value) -> bool {
+fn is_less(a: &Value, b: &Value) -> bool {
     match (a, b) {
         (Value::Float(a), Value::Float(b)) => a < b,
         (Value::Integer(a), Value::Integer(b)) => a < b,
@@ -559,11 +568,11 @@ fn less(a: &Value, b: &Value) -> bool {
 }
 
 /// The value of an aggregate and the time of its point.
-fn aggregate(call: &Aggregate, rows: &[&Row], descending: bool) -> Option<(i64, Value)> {
-    let wanted = column_type(call.field.field_type);
+fn aggregate(call: &AggregateCall, rows: &[&Row], descending: bool) -> Option<(i64, Value)> {
+    let data_type = column_type(call.field.field_type);
     let mut points: Vec<(i64, Value)> = rows
         .iter()
-        .filter_map(|row| Some((row.time, row.fields.get(&call.field.name)?.cast(wanted))))
+        .filter_map(|row| Some((row.time, row.fields.get(&call.field.name)?.cast(data_type))))
         .filter(|(_, value)| *value != Value::Null)
         .collect();
     points.sort_by_key(|(time, _)| *time);
@@ -578,39 +587,39 @@ fn aggregate(call: &Aggregate, rows: &[&Row], descending: bool) -> Option<(i64, 
     Some(match call.function {
         AggregateFunction::Count => (first.0, Value::Integer(count as i64)),
         AggregateFunction::Sum => {
-            let sum = match wanted {
+            let sum = match data_type {
                 DataType::Float => Value::Float(floats.sum()),
-                DataType::Integer => Value::Integer(wrapped(&points)),
-                _ => Value::Unsigned(wrapped(&points).cast_unsigned()),
+                DataType::Integer => Value::Integer(wrapping_sum(&points)),
+                _ => Value::Unsigned(wrapping_sum(&points).cast_unsigned()),
             };
             (first.0, sum)
         }
         AggregateFunction::Mean => {
-            let sum = match wanted {
-                DataType::Integer => wrapped(&points) as f64,
-                DataType::Unsigned => wrapped(&points).cast_unsigned() as f64,
+            let sum = match data_type {
+                DataType::Integer => wrapping_sum(&points) as f64,
+                DataType::Unsigned => wrapping_sum(&points).cast_unsigned() as f64,
                 _ => floats.sum(),
             };
             (first.0, Value::Float(sum / count as f64))
         }
         AggregateFunction::Min => points
             .into_iter()
-            .reduce(|a, b| if less(&b.1, &a.1) { b } else { a })?,
+            .reduce(|a, b| if is_less(&b.1, &a.1) { b } else { a })?,
         AggregateFunction::Max => points
             .into_iter()
-            .reduce(|a, b| if less(&a.1, &b.1) { b } else { a })?,
+            .reduce(|a, b| if is_less(&a.1, &b.1) { b } else { a })?,
         AggregateFunction::First | AggregateFunction::Last => {
             let time = match call.function {
                 AggregateFunction::First => first.0,
                 _ => points.last()?.0,
             };
             let boolean_first =
-                wanted == DataType::Boolean && call.function == AggregateFunction::First;
+                data_type == DataType::Boolean && call.function == AggregateFunction::First;
             points
                 .into_iter()
-                .filter(|(at, _)| *at == time)
+                .filter(|(point_time, _)| *point_time == time)
                 .reduce(|a, b| {
-                    if less(&a.1, &b.1) != boolean_first {
+                    if is_less(&a.1, &b.1) != boolean_first {
                         b
                     } else {
                         a
@@ -618,14 +627,14 @@ fn aggregate(call: &Aggregate, rows: &[&Row], descending: bool) -> Option<(i64, 
                 })?
         }
         other => {
-            let (time, value) = spread(other, &points, descending)?;
+            let (time, value) = distribution_aggregate(other, &points, descending)?;
             (time.unwrap_or(first.0), value)
         }
     })
 }
 
 /// Functions of the distribution of values. Returns the time of the point if the value is that of a point.
-fn spread(
+fn distribution_aggregate(
     function: AggregateFunction,
     points: &[(i64, Value)],
     descending: bool,
@@ -640,7 +649,7 @@ fn spread(
         if descending {
             sorted.reverse();
         }
-        sorted.sort_by(|(_, a), (_, b)| less(b, a).cmp(&less(a, b)));
+        sorted.sort_by(|(_, a), (_, b)| is_less(b, a).cmp(&is_less(a, b)));
         sorted
     };
     Some(match function {
@@ -652,13 +661,13 @@ fn spread(
         AggregateFunction::Mode => {
             let sorted = by_value();
             let runs = sorted.chunk_by(|(_, a), (_, b)| a == b);
-            let most = runs.clone().map(<[_]>::len).max()?;
-            let mut runs = runs.filter(|run| run.len() == most);
+            let max_count = runs.clone().map(<[_]>::len).max()?;
+            let mut runs = runs.filter(|run| run.len() == max_count);
             let value = runs.next()?[0].1.clone();
             runs.next().is_none().then_some((None, value))?
         }
         AggregateFunction::Percentile(percent) => {
-            let (time, value) = by_value().swap_remove(percent.place(count)?);
+            let (time, value) = by_value().swap_remove(percent.rank(count)?);
             (Some(time), value)
         }
         AggregateFunction::Median => {
@@ -680,7 +689,7 @@ fn spread(
     })
 }
 
-fn wrapped(points: &[(i64, Value)]) -> i64 {
+fn wrapping_sum(points: &[(i64, Value)]) -> i64 {
     points.iter().fold(0_i64, |sum, (_, value)| {
         let bits = match value {
             Value::Integer(v) => *v,

@@ -2,15 +2,15 @@
 
 use proptest::prelude::*;
 
-use super::memory::Memory;
+use super::memory::MemoryDatabase;
 use super::{SECOND, run};
 use crate::expression::value::Value;
 
 /// Host, second, float (a multiple of 0.25, so that sums are exact in any order) and integer.
 type Point = (u8, i64, Option<i32>, Option<i64>);
 
-fn memory(points: &[Point]) -> Memory {
-    let mut memory = Memory::with_database("db");
+fn memory(points: &[Point]) -> MemoryDatabase {
+    let mut memory = MemoryDatabase::with_database("db");
     for (host, second, float, integer) in points {
         let mut fields = Vec::new();
         if let Some(v) = float {
@@ -27,7 +27,7 @@ fn memory(points: &[Point]) -> Memory {
 
 /// Without a lower bound, buckets begin at the first point, which may lie long before the buckets shown.
 #[test]
-fn empty_buckets_are_shown_as_far_as_there_are_points() {
+fn limit_without_lower_bound_fills_to_first_point() {
     let memory = memory(&[(0, 1, Some(1), None), (0, 49, Some(1), None)]);
     let tail = "WHERE time < 50s GROUP BY time(2s) fill(0) ORDER BY time DESC LIMIT 5";
     let pushed = run(&memory, &format!("SELECT sum(f) FROM m {tail}"));
@@ -43,7 +43,7 @@ proptest! {
 
     /// The reader cannot compute aggregates over a subquery, so the outer function runs on its rows.
     #[test]
-    fn aggregates_equal_those_of_rows(
+    fn pushed_down_aggregates_match_row_aggregates(
         points in prop::collection::vec(
             (0_u8..3, 0_i64..50, prop::option::of(-100_i32..100), prop::option::of(any::<i64>())),
             0..40,

@@ -57,7 +57,7 @@ fn render(
 }
 
 #[test]
-fn redundant_syntax_gives_the_result_of_the_plain_statement() {
+fn redundant_syntax_does_not_change_result() {
     let memory = sample();
     for template in TEMPLATES {
         let plain = render(template, DECORATIONS[0], |_| false);
@@ -65,9 +65,9 @@ fn redundant_syntax_gives_the_result_of_the_plain_statement() {
         assert!(expected.contains("values"), "{plain}: {expected}");
         for decoration in DECORATIONS {
             let positions = template.match_indices(decoration.0);
-            let singly =
-                positions.map(|(chosen, _)| render(template, *decoration, |at| at == chosen));
-            for text in singly.chain([render(template, *decoration, |_| true)]) {
+            let single_variants = positions
+                .map(|(chosen, _)| render(template, *decoration, |position| position == chosen));
+            for text in single_variants.chain([render(template, *decoration, |_| true)]) {
                 assert_eq!(run(&memory, &text), expected, "{text}");
             }
         }
@@ -75,7 +75,7 @@ fn redundant_syntax_gives_the_result_of_the_plain_statement() {
 }
 
 #[test]
-fn terms_that_cannot_take_effect_are_refused() {
+fn ineffective_terms_are_rejected() {
     let memory = sample();
     let count = "SHOW SERIES EXACT CARDINALITY GROUP BY";
     for (text, message) in [
@@ -99,7 +99,7 @@ fn terms_that_cannot_take_effect_are_refused() {
 }
 
 #[test]
-fn casts_in_show_choose_between_a_tag_and_a_field() {
+fn casts_in_show_distinguish_tag_from_field() {
     let memory = sample();
     for statement in [
         "SHOW SERIES FROM cpu",
@@ -121,9 +121,9 @@ fn casts_in_show_choose_between_a_tag_and_a_field() {
         );
         assert_ne!(result("WHERE host::tag = 'c'"), result(""), "{statement}");
     }
-    let counted = run(
+    let cardinality = run(
         &memory,
         "SHOW SERIES EXACT CARDINALITY WHERE host::field = 'c'",
     );
-    assert_eq!(counted, "");
+    assert_eq!(cardinality, "");
 }

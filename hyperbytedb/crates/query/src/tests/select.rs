@@ -15,7 +15,7 @@ fn cpu(columns: &str, values: &str) -> String {
 }
 
 #[test]
-fn rows_pass_through() {
+fn raw_selects_match_influxdb() {
     check(&[
         (
             "SELECT v, w FROM cpu",
@@ -49,7 +49,7 @@ fn rows_pass_through() {
 }
 
 #[test]
-fn a_number_fills_no_column_of_which_nobody_knows_the_type() {
+fn fill_number_skips_column_of_unknown_type() {
     check(&[(
         "SELECT max(v), min(nosuch), mean(nosuch) FROM cpu WHERE time >= 0 AND time < 40s GROUP BY time(20s) fill(5)",
         &cpu(r#""time","max","min","mean""#, "[0,3,null,5],[20,5,null,5]"),
@@ -57,7 +57,7 @@ fn a_number_fills_no_column_of_which_nobody_knows_the_type() {
 }
 
 #[test]
-fn conditions_know_missing_tags_and_fields() {
+fn conditions_handle_missing_tags_and_fields() {
     check(&[
         (
             "SELECT v, b FROM cpu WHERE b = false",
@@ -90,7 +90,7 @@ fn conditions_know_missing_tags_and_fields() {
 }
 
 #[test]
-fn expressions_follow_influxdb() {
+fn expressions_match_influxdb() {
     check(&[
         (
             "SELECT i / 2 AS x FROM cpu LIMIT 2",
@@ -128,7 +128,7 @@ fn expressions_follow_influxdb() {
 }
 
 #[test]
-fn functions_and_selectors() {
+fn aggregates_and_selectors_match_influxdb() {
     check(&[
         (
             "SELECT count(nosuch), count(v) FROM cpu",
@@ -184,7 +184,7 @@ fn functions_and_selectors() {
 }
 
 #[test]
-fn buckets_are_filled() {
+fn fill_modes_match_influxdb() {
     let range = "FROM cpu WHERE time >= 0 AND time < 50s GROUP BY time(10s)";
     for (fill, values) in [
         ("", "[0,1],[10,2.5],[20,null],[30,5],[40,7]"),
@@ -203,7 +203,7 @@ fn buckets_are_filled() {
 }
 
 #[test]
-fn transformations() {
+fn transformations_match_influxdb() {
     let range = "WHERE time >= 10s AND time < 50s GROUP BY time(10s)";
     for (call, name, values) in [
         (
@@ -243,7 +243,7 @@ fn transformations() {
 }
 
 #[test]
-fn subqueries() {
+fn subqueries_match_influxdb() {
     check(&[
         (
             "SELECT max FROM (SELECT max(v) FROM cpu GROUP BY host)",
@@ -277,7 +277,7 @@ fn wildcards_are_expanded() {
 
 /// This is an error in InfluxDB 1.6 and an offset in later versions.
 #[test]
-fn an_absolute_time_is_an_offset() {
+fn group_by_time_accepts_timestamp_as_offset() {
     let memory = sample();
     let buckets = |offset: &str| {
         let range = "FROM cpu WHERE time >= 0 AND time < 50s";
@@ -302,7 +302,7 @@ fn an_absolute_time_is_an_offset() {
 
 /// InfluxDB's grammar knows neither months nor `AS *`.
 #[test]
-fn months_and_names_of_fields() {
+fn month_buckets_and_wildcard_alias_are_supported() {
     let memory = sample();
     let bounds = "time >= 0 AND time < 6000000s";
     for (query, expected) in [

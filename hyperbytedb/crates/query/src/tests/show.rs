@@ -4,7 +4,7 @@ use super::{run, sample};
 use crate::expression::value::Value;
 
 #[test]
-fn show_statements_answer_like_influxdb() {
+fn show_statements_match_influxdb() {
     let memory = sample();
     for (query, expected) in [
         (
@@ -92,7 +92,7 @@ fn show_statements_answer_like_influxdb() {
 
 /// Responses of InfluxDB 1.12. Version 1.6.7 does not support these statements, or answers them differently.
 #[test]
-fn lists_keep_to_the_policies_that_are_named() {
+fn show_is_restricted_to_named_policy() {
     let memory = sample();
     for (query, expected) in [
         (
@@ -121,7 +121,7 @@ fn lists_keep_to_the_policies_that_are_named() {
 }
 
 #[test]
-fn exact_counts_are_about_the_default_policy() {
+fn exact_cardinality_uses_default_policy() {
     let mut memory = sample();
     let tags = vec![("host".to_owned(), "a".to_owned())];
     let fields = [("v".to_owned(), Value::Float(1.0))];

@@ -1,7 +1,7 @@
 //! Moving averages and the oscillators of technical analysis.
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum AverageKind {
     Exponential,
     DoubleExponential,
     TripleExponential,
@@ -26,78 +26,80 @@ pub enum Warmup {
 
 /// A function and its arguments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Average {
-    pub kind: Kind,
+pub struct AverageFunction {
+    pub kind: AverageKind,
     pub period: usize,
     /// The number of results to hold back; `None` holds back results until the average has warmed up.
-    pub hold: Option<usize>,
+    pub hold_period: Option<usize>,
     pub warmup: Warmup,
 }
 
-impl Average {
+impl AverageFunction {
     /// Looks up a function by name.
     #[must_use]
-    pub fn kind(name: &str) -> Option<Kind> {
+    pub fn parse_kind(name: &str) -> Option<AverageKind> {
         Some(match name {
-            "exponential_moving_average" => Kind::Exponential,
-            "double_exponential_moving_average" => Kind::DoubleExponential,
-            "triple_exponential_moving_average" => Kind::TripleExponential,
-            "triple_exponential_derivative" => Kind::TripleDerivative,
-            "relative_strength_index" => Kind::RelativeStrength,
-            "kaufmans_efficiency_ratio" => Kind::KaufmansEfficiency,
-            "kaufmans_adaptive_moving_average" => Kind::KaufmansAverage,
-            "chande_momentum_oscillator" => Kind::ChandeMomentum,
+            "exponential_moving_average" => AverageKind::Exponential,
+            "double_exponential_moving_average" => AverageKind::DoubleExponential,
+            "triple_exponential_moving_average" => AverageKind::TripleExponential,
+            "triple_exponential_derivative" => AverageKind::TripleDerivative,
+            "relative_strength_index" => AverageKind::RelativeStrength,
+            "kaufmans_efficiency_ratio" => AverageKind::KaufmansEfficiency,
+            "kaufmans_adaptive_moving_average" => AverageKind::KaufmansAverage,
+            "chande_momentum_oscillator" => AverageKind::ChandeMomentum,
             _ => return None,
         })
     }
 
     pub(super) fn name(self) -> &'static str {
         match self.kind {
-            Kind::Exponential => "exponential moving average",
-            Kind::DoubleExponential => "double exponential moving average",
-            Kind::TripleExponential => "triple exponential moving average",
-            Kind::TripleDerivative => "triple exponential derivative",
-            Kind::RelativeStrength => "relative strength index",
-            Kind::KaufmansEfficiency => "kaufmans efficiency ratio",
-            Kind::KaufmansAverage => "kaufmans adaptive moving average",
-            Kind::ChandeMomentum => "chande momentum oscillator",
+            AverageKind::Exponential => "exponential moving average",
+            AverageKind::DoubleExponential => "double exponential moving average",
+            AverageKind::TripleExponential => "triple exponential moving average",
+            AverageKind::TripleDerivative => "triple exponential derivative",
+            AverageKind::RelativeStrength => "relative strength index",
+            AverageKind::KaufmansEfficiency => "kaufmans efficiency ratio",
+            AverageKind::KaufmansAverage => "kaufmans adaptive moving average",
+            AverageKind::ChandeMomentum => "chande momentum oscillator",
         }
     }
 
     /// The number of results until the average has warmed up.
-    fn settling(self) -> usize {
-        let once = self.period.saturating_sub(1);
+    fn warmup_len(self) -> usize {
+        let single_warmup = self.period.saturating_sub(1);
         let simple = self.warmup == Warmup::Simple;
         match self.kind {
-            Kind::Exponential => once,
-            Kind::DoubleExponential => once * if simple { 2 } else { 1 },
-            Kind::TripleExponential => once * if simple { 3 } else { 1 },
-            Kind::TripleDerivative => once * if simple { 3 } else { 1 } + 1,
-            Kind::RelativeStrength | Kind::KaufmansEfficiency | Kind::KaufmansAverage => {
-                self.period
-            }
-            Kind::ChandeMomentum if self.warmup == Warmup::None => once,
-            Kind::ChandeMomentum => self.period,
+            AverageKind::Exponential => single_warmup,
+            AverageKind::DoubleExponential => single_warmup * if simple { 2 } else { 1 },
+            AverageKind::TripleExponential => single_warmup * if simple { 3 } else { 1 },
+            AverageKind::TripleDerivative => single_warmup * if simple { 3 } else { 1 } + 1,
+            AverageKind::RelativeStrength
+            | AverageKind::KaufmansEfficiency
+            | AverageKind::KaufmansAverage => self.period,
+            AverageKind::ChandeMomentum if self.warmup == Warmup::None => single_warmup,
+            AverageKind::ChandeMomentum => self.period,
         }
     }
 
     pub(super) fn apply(self, points: impl Iterator<Item = (i64, f64)>) -> Vec<(i64, f64)> {
-        let hold = self.hold.unwrap_or_else(|| self.settling());
+        let hold_period = self.hold_period.unwrap_or_else(|| self.warmup_len());
         let finite_only = matches!(
             self.kind,
-            Kind::TripleDerivative | Kind::KaufmansEfficiency | Kind::KaufmansAverage
+            AverageKind::TripleDerivative
+                | AverageKind::KaufmansEfficiency
+                | AverageKind::KaufmansAverage
         );
-        let mut state = State::new(self);
+        let mut state = AverageState::new(self);
         points
             .map(|(time, value)| (time, state.next(value)))
-            .skip(hold)
+            .skip(hold_period)
             .filter(|(_, value)| !finite_only || !value.is_infinite())
             .collect()
     }
 }
 
 #[derive(Debug, Clone)]
-struct Exponential {
+struct ExponentialAverage {
     period: usize,
     alpha: f64,
     simple: bool,
@@ -105,9 +107,9 @@ struct Exponential {
     last: f64,
 }
 
-impl Exponential {
-    fn new(period: usize, alpha: f64, warmup: Warmup) -> Exponential {
-        Exponential {
+impl ExponentialAverage {
+    fn new(period: usize, alpha: f64, warmup: Warmup) -> ExponentialAverage {
+        ExponentialAverage {
             period,
             alpha,
             simple: warmup == Warmup::Simple,
@@ -116,20 +118,20 @@ impl Exponential {
         }
     }
 
-    fn settled(&self) -> bool {
+    fn is_warmed_up(&self) -> bool {
         self.count == self.period
     }
 
     /// Returns true if the output may feed another average.
-    fn flows(&self) -> bool {
-        self.settled() || !self.simple
+    fn has_output(&self) -> bool {
+        self.is_warmed_up() || !self.simple
     }
 
     fn next(&mut self, value: f64) -> f64 {
         let count = self.count as f64;
         self.last = if self.count == 0 {
             value
-        } else if self.settled() {
+        } else if self.is_warmed_up() {
             (value - self.last) * self.alpha + self.last
         } else if self.simple {
             (self.last * count + value) / (count + 1.0)
@@ -146,7 +148,7 @@ impl Exponential {
 
 /// Kaufman's efficiency ratio: the net change divided by the sum of all changes.
 #[derive(Debug, Clone)]
-struct Efficiency {
+struct EfficiencyRatio {
     /// A ring buffer of the last prices and their changes.
     points: Vec<(f64, f64)>,
     noise: f64,
@@ -154,7 +156,7 @@ struct Efficiency {
     newest: usize,
 }
 
-impl Efficiency {
+impl EfficiencyRatio {
     fn next(&mut self, value: f64) -> f64 {
         let oldest = (self.newest + 1) % self.points.len();
         let signal = (value - self.points[oldest].0).abs();
@@ -173,22 +175,22 @@ impl Efficiency {
         }
     }
 
-    fn settled(&self) -> bool {
+    fn is_warmed_up(&self) -> bool {
         self.count == self.points.len() + 1
     }
 }
 
 /// Gains and losses over a sliding window.
 #[derive(Debug, Clone)]
-struct Momentum {
+struct MomentumWindow {
     points: Vec<(f64, f64)>,
-    up: f64,
-    down: f64,
+    gains: f64,
+    losses: f64,
     started: bool,
     newest: usize,
 }
 
-impl Momentum {
+impl MomentumWindow {
     fn next(&mut self, value: f64) -> f64 {
         let oldest = if self.newest + 1 >= self.points.len() {
             0
@@ -199,21 +201,21 @@ impl Momentum {
         if self.started {
             change = value - self.points.get(self.newest).map_or(0.0, |p| p.0);
             if change > 0.0 {
-                self.up += change;
+                self.gains += change;
             } else if change < 0.0 {
-                self.down -= change;
+                self.losses -= change;
             }
         }
-        let out = if self.up != 0.0 || self.down != 0.0 {
-            100.0 * ((self.up - self.down) / (self.up + self.down))
+        let out = if self.gains != 0.0 || self.losses != 0.0 {
+            100.0 * ((self.gains - self.losses) / (self.gains + self.losses))
         } else {
             0.0
         };
         if let Some(slot) = self.points.get_mut(oldest) {
             if slot.1 > 0.0 {
-                self.up -= slot.1;
+                self.gains -= slot.1;
             } else if slot.1 < 0.0 {
-                self.down += slot.1;
+                self.losses += slot.1;
             }
             *slot = (value, change);
         }
@@ -223,65 +225,67 @@ impl Momentum {
     }
 }
 
-enum State {
-    Chain(Kind, Vec<Exponential>, f64),
+enum AverageState {
+    Chain(AverageKind, Vec<ExponentialAverage>, f64),
     /// The averages of the gains and of the losses, and the previous value.
-    UpDown(Kind, Exponential, Exponential, f64),
-    Efficiency(Efficiency),
-    Adaptive(Efficiency, f64),
-    Momentum(Momentum),
+    UpDown(AverageKind, ExponentialAverage, ExponentialAverage, f64),
+    Efficiency(EfficiencyRatio),
+    Adaptive(EfficiencyRatio, f64),
+    Momentum(MomentumWindow),
 }
 
-impl State {
-    fn new(average: Average) -> State {
+impl AverageState {
+    fn new(average: AverageFunction) -> AverageState {
         let period = average.period;
         let chain = |count: usize| {
             let alpha = 2.0 / (period as f64 + 1.0);
-            let one = Exponential::new(period, alpha, average.warmup);
-            State::Chain(average.kind, vec![one; count], 0.0)
+            let ema = ExponentialAverage::new(period, alpha, average.warmup);
+            AverageState::Chain(average.kind, vec![ema; count], 0.0)
         };
-        let efficiency = Efficiency {
+        let efficiency = EfficiencyRatio {
             points: vec![(0.0, 0.0); period.max(1)],
             noise: 0.0,
             count: 0,
             newest: 0,
         };
         match average.kind {
-            Kind::Exponential => chain(1),
-            Kind::DoubleExponential => chain(2),
-            Kind::TripleExponential | Kind::TripleDerivative => chain(3),
-            Kind::KaufmansEfficiency => State::Efficiency(efficiency),
-            Kind::KaufmansAverage => State::Adaptive(efficiency, 0.0),
-            Kind::ChandeMomentum if average.warmup == Warmup::None => State::Momentum(Momentum {
-                points: vec![(0.0, 0.0); period.saturating_sub(1)],
-                up: 0.0,
-                down: 0.0,
-                started: false,
-                newest: 0,
-            }),
-            Kind::RelativeStrength | Kind::ChandeMomentum => {
-                let one = Exponential::new(period + 1, 1.0 / period as f64, average.warmup);
-                State::UpDown(average.kind, one.clone(), one, 0.0)
+            AverageKind::Exponential => chain(1),
+            AverageKind::DoubleExponential => chain(2),
+            AverageKind::TripleExponential | AverageKind::TripleDerivative => chain(3),
+            AverageKind::KaufmansEfficiency => AverageState::Efficiency(efficiency),
+            AverageKind::KaufmansAverage => AverageState::Adaptive(efficiency, 0.0),
+            AverageKind::ChandeMomentum if average.warmup == Warmup::None => {
+                AverageState::Momentum(MomentumWindow {
+                    points: vec![(0.0, 0.0); period.saturating_sub(1)],
+                    gains: 0.0,
+                    losses: 0.0,
+                    started: false,
+                    newest: 0,
+                })
+            }
+            AverageKind::RelativeStrength | AverageKind::ChandeMomentum => {
+                let ema = ExponentialAverage::new(period + 1, 1.0 / period as f64, average.warmup);
+                AverageState::UpDown(average.kind, ema.clone(), ema, 0.0)
             }
         }
     }
 
     fn next(&mut self, value: f64) -> f64 {
         match self {
-            State::Chain(kind, chain, last) => chained(*kind, chain, last, value),
-            State::UpDown(kind, ups, downs, last) => {
+            AverageState::Chain(kind, chain, last) => next_chained(*kind, chain, last, value),
+            AverageState::UpDown(kind, ups, downs, last) => {
                 ups.next((value - *last).max(0.0));
                 downs.next((*last - value).max(0.0));
                 *last = value;
                 let (up, down) = (ups.last, downs.last);
                 match kind {
-                    Kind::RelativeStrength => 100.0 - (100.0 / (1.0 + up / down)),
+                    AverageKind::RelativeStrength => 100.0 - (100.0 / (1.0 + up / down)),
                     _ => 100.0 * ((up - down) / (up + down)),
                 }
             }
-            State::Efficiency(efficiency) => efficiency.next(value),
-            State::Adaptive(efficiency, last) => {
-                if !efficiency.settled() {
+            AverageState::Efficiency(efficiency) => efficiency.next(value),
+            AverageState::Adaptive(efficiency, last) => {
+                if !efficiency.is_warmed_up() {
                     *last = efficiency.points[efficiency.newest].0;
                 }
                 let ratio = efficiency.next(value);
@@ -290,27 +294,32 @@ impl State {
                 *last += smoothing * (value - *last);
                 *last
             }
-            State::Momentum(momentum) => momentum.next(value),
+            AverageState::Momentum(momentum) => momentum.next(value),
         }
     }
 }
 
-fn chained(kind: Kind, chain: &mut [Exponential], last: &mut f64, value: f64) -> f64 {
+fn next_chained(
+    kind: AverageKind,
+    chain: &mut [ExponentialAverage],
+    last: &mut f64,
+    value: f64,
+) -> f64 {
     let mut out = [0.0; 3];
     let mut current = value;
-    let mut flows = true;
-    for (place, average) in chain.iter_mut().enumerate() {
-        if flows {
+    let mut has_output = true;
+    for (index, average) in chain.iter_mut().enumerate() {
+        if has_output {
             current = average.next(current);
         }
         // An average that is warming up produces no output, so the following averages repeat its current value.
-        flows = average.flows();
-        out[place] = current;
+        has_output = average.has_output();
+        out[index] = current;
     }
     match kind {
-        Kind::DoubleExponential => 2.0 * out[0] - out[1],
-        Kind::TripleExponential => 3.0 * out[0] - 3.0 * out[1] + out[2],
-        Kind::TripleDerivative => {
+        AverageKind::DoubleExponential => 2.0 * out[0] - out[1],
+        AverageKind::TripleExponential => 3.0 * out[0] - 3.0 * out[1] + out[2],
+        AverageKind::TripleDerivative => {
             let rate = (current / *last - 1.0) * 100.0;
             *last = current;
             rate

@@ -7,22 +7,22 @@ const ITERATIONS_MAX: usize = 1000;
 /// A search ends when the errors at its vertices differ by less than this.
 const EPSILON: f64 = 1.0e-4;
 /// The initial values of the searches: each combination for the four parameters is tried.
-const STARTS: [f64; 2] = [0.3, 0.7];
+const INITIAL_FACTORS: [f64; 2] = [0.3, 0.7];
 /// The maximum number of values between the first and the last one, including gaps.
 const VALUES_MAX: i64 = 1 << 20;
 
 /// The known values, one for each step; NaN marks a gap.
-struct Model {
-    known: Vec<f64>,
+struct HoltWintersModel {
+    observed: Vec<f64>,
     season: usize,
 }
 
 fn round_to(time: i64, every: i64) -> i64 {
-    let whole = time / every;
+    let quotient = time / every;
     if time % every > every / 2 {
-        (whole + 1) * every
+        (quotient + 1) * every
     } else {
-        whole * every
+        quotient * every
     }
 }
 
@@ -50,16 +50,16 @@ pub(super) fn forecast(
     if steps <= 0 || steps > VALUES_MAX {
         return Ok(Vec::new());
     }
-    let model = Model {
-        known: spread_out(points, every),
+    let model = HoltWintersModel {
+        observed: resample(points, every),
         season: if seasonal { season } else { 0 },
     };
-    let parameters = model.fitted(check)?;
+    let parameters = model.fit(check)?;
     let values = model.run(horizon, &mut parameters.clone());
     let (skip, base) = if fit {
         (0, first.0)
     } else {
-        (model.known.len(), last.0 + every)
+        (model.observed.len(), last.0 + every)
     };
     let values = values
         .into_iter()
@@ -74,49 +74,49 @@ pub(super) fn forecast(
 }
 
 /// Returns one value for each step. The first of several values in a step counts.
-fn spread_out(points: &[(i64, f64)], every: i64) -> Vec<f64> {
-    let mut known = vec![points[0].1];
-    let mut at = round_to(points[0].0, every);
+fn resample(points: &[(i64, f64)], every: i64) -> Vec<f64> {
+    let mut observed = vec![points[0].1];
+    let mut step_time = round_to(points[0].0, every);
     for (time, value) in &points[1..] {
         let rounded = round_to(*time, every);
-        if rounded <= at {
+        if rounded <= step_time {
             continue;
         }
-        at += every;
-        while rounded != at {
-            known.push(f64::NAN);
-            at += every;
+        step_time += every;
+        while rounded != step_time {
+            observed.push(f64::NAN);
+            step_time += every;
         }
-        known.push(*value);
+        observed.push(*value);
     }
-    known
+    observed
 }
 
-impl Model {
+impl HoltWintersModel {
     /// Initial estimates of the level, the trend and the seasons, after four slots for the smoothing factors.
-    fn guesses(&self) -> Vec<f64> {
-        let known = &self.known;
+    fn initial_parameters(&self) -> Vec<f64> {
+        let observed = &self.observed;
         let m = self.season;
         let weight = 0.5;
         let (mut level, mut trend) = (0.0, 0.0);
         if m > 0 {
-            for value in known.iter().take(m).filter(|v| !v.is_nan()) {
+            for value in observed.iter().take(m).filter(|v| !v.is_nan()) {
                 level += (1.0 / m as f64) * value;
             }
-            for (a, b) in known.iter().zip(known.iter().skip(m)).take(m) {
+            for (a, b) in observed.iter().zip(observed.iter().skip(m)).take(m) {
                 if !a.is_nan() && !b.is_nan() {
                     trend += 1.0 / (m * m) as f64 * (b - a);
                 }
             }
         } else {
-            level += weight * known[0];
-            if let Some(second) = known.get(1).filter(|v| !v.is_nan()) {
-                trend = weight * (second - known[0]);
+            level += weight * observed[0];
+            if let Some(second) = observed.get(1).filter(|v| !v.is_nan()) {
+                trend = weight * (second - observed[0]);
             }
         }
         let mut parameters = vec![0.0, 0.0, 0.0, 0.0, level, trend];
         parameters.extend(
-            known
+            observed
                 .iter()
                 .take(m)
                 .map(|value| if value.is_nan() { 0.0 } else { value / level }),
@@ -125,35 +125,38 @@ impl Model {
     }
 
     /// The parameters with the smallest error.
-    fn fitted(&self, check: &dyn Fn() -> Result<(), QueryError>) -> Result<Vec<f64>, QueryError> {
-        let mut start = self.guesses();
+    fn fit(&self, check: &dyn Fn() -> Result<(), QueryError>) -> Result<Vec<f64>, QueryError> {
+        let mut start = self.initial_parameters();
         let mut best: Option<(f64, Vec<f64>)> = None;
-        let mut stopped = Ok(());
+        let mut check_result = Ok(());
         // After a failed check, every error is infinite, which ends the search soon.
         let mut error = |parameters: &mut [f64]| {
-            if stopped.is_ok() {
-                stopped = check();
+            if check_result.is_ok() {
+                check_result = check();
             }
-            match stopped {
-                Ok(()) => self.error(parameters),
+            match check_result {
+                Ok(()) => self.squared_error(parameters),
                 Err(_) => f64::INFINITY,
             }
         };
-        for alpha in STARTS {
-            for beta in STARTS {
-                for gamma in STARTS {
-                    for phi in STARTS {
+        for alpha in INITIAL_FACTORS {
+            for beta in INITIAL_FACTORS {
+                for gamma in INITIAL_FACTORS {
+                    for phi in INITIAL_FACTORS {
                         start[..4].copy_from_slice(&[alpha, beta, gamma, phi]);
-                        let (error, found) = minimise(&mut error, &start);
-                        if best.as_ref().is_none_or(|(least, _)| error < *least) {
-                            best = Some((error, found));
+                        let (error, parameters) = minimise(&mut error, &start);
+                        if best
+                            .as_ref()
+                            .is_none_or(|(min_error, _)| error < *min_error)
+                        {
+                            best = Some((error, parameters));
                         }
                     }
                 }
             }
         }
-        stopped?;
-        Ok(best.map_or(start, |(_, found)| found))
+        check_result?;
+        Ok(best.map_or(start, |(_, parameters)| parameters))
     }
 
     /// The values of the known steps and of `horizon` more. Clamps the smoothing factors to between 0 and 1, and
@@ -165,18 +168,18 @@ impl Model {
         let (settings, seasons) = parameters.split_at_mut(6);
         let (alpha, beta, gamma, phi) = (settings[0], settings[1], settings[2], settings[3]);
         let (mut level, mut trend) = (settings[4], settings[5]);
-        let mut value = self.known[0];
+        let mut value = self.observed[0];
         let mut damping = phi;
         let m = seasons.len();
-        let steps = self.known.len() + horizon;
+        let steps = self.observed.len() + horizon;
         let mut out = Vec::with_capacity(steps);
         out.push(value);
-        let mut place = m.saturating_sub(1);
+        let mut season_offset = m.saturating_sub(1);
         for step in 1..steps {
             let (mut season, mut season_ahead) = (1.0, 1.0);
             if m > 0 {
-                season = seasons[(step + place - m) % m];
-                season_ahead = seasons[(step + step % m + place - m) % m];
+                season = seasons[(step + season_offset - m) % m];
+                season_ahead = seasons[(step + step % m + season_offset - m) % m];
             }
             let base = level + phi * trend;
             let next_level = alpha * (value / season) + (1.0 - alpha) * base;
@@ -186,8 +189,8 @@ impl Model {
             (level, trend) = (next_level, next_trend);
             damping += phi.powf(step as f64);
             if m > 0 {
-                seasons[(step + place) % m] = next_season;
-                place += 1;
+                seasons[(step + season_offset) % m] = next_season;
+                season_offset += 1;
             }
             out.push(value);
         }
@@ -195,16 +198,16 @@ impl Model {
     }
 
     /// The sum of the squared errors over the known values.
-    fn error(&self, parameters: &mut [f64]) -> f64 {
+    fn squared_error(&self, parameters: &mut [f64]) -> f64 {
         let mut sum = 0.0;
-        for (value, known) in self.run(0, parameters).iter().zip(&self.known) {
-            if known.is_nan() {
+        for (value, observed) in self.run(0, parameters).iter().zip(&self.observed) {
+            if observed.is_nan() {
                 continue;
             }
             if value.is_nan() {
                 return f64::INFINITY;
             }
-            sum += (value - known).powi(2);
+            sum += (value - observed).powi(2);
         }
         sum
     }
@@ -217,35 +220,35 @@ fn minimise(f: &mut dyn FnMut(&mut [f64]) -> f64, start: &[f64]) -> (f64, Vec<f6
     let root = (size + 1.0).sqrt();
     let far = (root - 1.0 + size) / (size * 2.0_f64.sqrt());
     let near = (root - 1.0) / (size * 2.0_f64.sqrt());
-    let mut corners: Vec<Vec<f64>> = vec![start.to_vec()];
-    for corner in 0..n {
+    let mut vertices: Vec<Vec<f64>> = vec![start.to_vec()];
+    for vertex_index in 0..n {
         let moved = start
             .iter()
             .enumerate()
-            .map(|(axis, v)| v + if axis == corner { far } else { near });
-        corners.push(moved.collect());
+            .map(|(axis, v)| v + if axis == vertex_index { far } else { near });
+        vertices.push(moved.collect());
     }
-    let mut values: Vec<f64> = corners.iter_mut().map(|corner| f(corner)).collect();
+    let mut values: Vec<f64> = vertices.iter_mut().map(|vertex| f(vertex)).collect();
     for _ in 0..ITERATIONS_MAX {
-        improve(f, &mut corners, &mut values);
+        simplex_step(f, &mut vertices, &mut values);
         let mean = values.iter().sum::<f64>() / (size + 1.0);
         let spread: f64 = values.iter().map(|v| (v - mean).powi(2) / size).sum();
         if spread.sqrt() < EPSILON {
             break;
         }
     }
-    let least = place_of(&values, |a, b| a < b);
+    let best = best_index(&values, |a, b| a < b);
     // The last evaluation advances the seasons, so the point is copied first.
-    let point = corners[least].clone();
-    (f(&mut corners[least]), point)
+    let point = vertices[best].clone();
+    (f(&mut vertices[best]), point)
 }
 
 /// The index of the best value; the first of equal ones.
-fn place_of(values: &[f64], wins: impl Fn(f64, f64) -> bool) -> usize {
+fn best_index(values: &[f64], wins: impl Fn(f64, f64) -> bool) -> usize {
     let mut best = 0;
-    for (place, value) in values.iter().enumerate() {
+    for (index, value) in values.iter().enumerate() {
         if wins(*value, values[best]) {
-            best = place;
+            best = index;
         }
     }
     best
@@ -253,74 +256,78 @@ fn place_of(values: &[f64], wins: impl Fn(f64, f64) -> bool) -> usize {
 
 /// One iteration: reflects the worst vertex through the centroid of the others. Expands if that is an improvement,
 /// contracts if it is not, and otherwise shrinks all vertices towards the best.
-fn improve(f: &mut dyn FnMut(&mut [f64]) -> f64, corners: &mut [Vec<f64>], values: &mut [f64]) {
-    let worst = place_of(values, |a, b| a > b);
-    let least = place_of(values, |a, b| a < b);
-    let mut second = least;
-    for (place, value) in values.iter().enumerate() {
-        if *value > values[second] && *value < values[worst] {
-            second = place;
+fn simplex_step(
+    f: &mut dyn FnMut(&mut [f64]) -> f64,
+    vertices: &mut [Vec<f64>],
+    values: &mut [f64],
+) {
+    let worst = best_index(values, |a, b| a > b);
+    let best = best_index(values, |a, b| a < b);
+    let mut second_worst = best;
+    for (index, value) in values.iter().enumerate() {
+        if *value > values[second_worst] && *value < values[worst] {
+            second_worst = index;
         }
     }
-    let n = corners[0].len();
-    let middle: Vec<f64> = (0..n)
+    let n = vertices[0].len();
+    let centroid: Vec<f64> = (0..n)
         .map(|axis| {
-            let others = corners
+            let others = vertices
                 .iter()
                 .enumerate()
-                .filter(|(place, _)| *place != worst);
-            others.map(|(_, corner)| corner[axis]).sum::<f64>() / n as f64
+                .filter(|(index, _)| *index != worst);
+            others.map(|(_, vertex)| vertex[axis]).sum::<f64>() / n as f64
         })
         .collect();
     let towards = |from: &[f64], factor: f64| -> Vec<f64> {
-        middle
+        centroid
             .iter()
             .zip(from)
             .map(|(m, v)| m + factor * (v - m))
             .collect()
     };
-    let mut reflected: Vec<f64> = middle
+    let mut reflected: Vec<f64> = centroid
         .iter()
-        .zip(&corners[worst])
+        .zip(&vertices[worst])
         .map(|(m, v)| m + (m - v))
         .collect();
-    let at_reflected = f(&mut reflected);
-    if at_reflected < values[second] && at_reflected >= values[least] {
-        corners[worst].clone_from(&reflected);
-        values[worst] = at_reflected;
+    let reflected_value = f(&mut reflected);
+    if reflected_value < values[second_worst] && reflected_value >= values[best] {
+        vertices[worst].clone_from(&reflected);
+        values[worst] = reflected_value;
     }
-    if at_reflected < values[least] {
+    if reflected_value < values[best] {
         let mut expanded = towards(&reflected, 2.0);
-        let at_expanded = f(&mut expanded);
-        if at_expanded < at_reflected {
-            corners[worst] = expanded;
-            values[worst] = at_expanded;
+        let expanded_value = f(&mut expanded);
+        if expanded_value < reflected_value {
+            vertices[worst] = expanded;
+            values[worst] = expanded_value;
         } else {
-            corners[worst].clone_from(&reflected);
-            values[worst] = at_reflected;
+            vertices[worst].clone_from(&reflected);
+            values[worst] = reflected_value;
         }
     }
-    if at_reflected >= values[second] {
-        let mut contracted = if at_reflected < values[worst] {
+    if reflected_value >= values[second_worst] {
+        let mut contracted = if reflected_value < values[worst] {
             towards(&reflected, 0.5)
         } else {
-            towards(&corners[worst], 0.5)
+            towards(&vertices[worst], 0.5)
         };
-        let at_contracted = f(&mut contracted);
-        if at_contracted < values[worst] {
-            corners[worst] = contracted;
-            values[worst] = at_contracted;
+        let contracted_value = f(&mut contracted);
+        if contracted_value < values[worst] {
+            vertices[worst] = contracted;
+            values[worst] = contracted_value;
         } else {
-            let centre = corners[least].clone();
-            for (place, corner) in corners.iter_mut().enumerate() {
-                if place != least {
-                    for (v, c) in corner.iter_mut().zip(&centre) {
+            let centre = vertices[best].clone();
+            for (index, vertex) in vertices.iter_mut().enumerate() {
+                if index != best {
+                    for (v, c) in vertex.iter_mut().zip(&centre) {
                         *v = c + (*v - c) / 2.0;
                     }
                 }
             }
-            values[worst] = f(&mut corners[worst]);
-            values[second] = f(&mut corners[second]);
+            values[worst] = f(&mut vertices[worst]);
+            values[second_worst] = f(&mut vertices[second_worst]);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The area under the curve of a group's values.
 
-use crate::window::Buckets;
+use crate::window::TimeBuckets;
 
 /// Sums trapezoids. Where a bucket ends between two values, the curve is interpolated linearly.
 ///
@@ -9,9 +9,9 @@ use crate::window::Buckets;
 /// lower bound of the range as its time, and that for floats the time 0.
 pub(super) fn integral(
     points: &[(i64, f64)],
-    floats: bool,
+    is_float: bool,
     unit: i64,
-    buckets: &Buckets,
+    buckets: &TimeBuckets,
 ) -> Vec<(i64, f64)> {
     let Some((first, rest)) = points.split_first() else {
         return Vec::new();
@@ -20,7 +20,7 @@ pub(super) fn integral(
     let bucket = |time: i64| -> (i64, i64) {
         let (start, end) = buckets.window(time);
         match (windowed, buckets.ascending) {
-            (false, _) if floats => (0, 0),
+            (false, _) if is_float => (0, 0),
             (false, _) => (buckets.label(time), end),
             (true, true) => (start, end),
             (true, false) => (end, start),
@@ -31,27 +31,27 @@ pub(super) fn integral(
     };
     let mut out = Vec::new();
     let (mut start, mut end) = bucket(first.0);
-    let (mut before, mut sum) = (*first, 0.0);
+    let (mut previous, mut sum) = (*first, 0.0);
     for point in rest {
-        if before.0 == point.0 {
-            before = *point;
+        if previous.0 == point.0 {
+            previous = *point;
             continue;
         }
-        let passed = if buckets.ascending {
+        let is_past_end = if buckets.ascending {
             point.0 >= end
         } else {
             point.0 <= end
         };
         let mut to = *point;
-        if windowed && passed {
-            if before.0 != end {
-                let slope = (point.1 - before.1) / (point.0 - before.0) as f64;
-                let edge = (end, slope * (end - before.0) as f64 + before.1);
-                sum += area(before, edge);
-                if floats {
-                    before = edge;
+        if windowed && is_past_end {
+            if previous.0 != end {
+                let slope = (point.1 - previous.1) / (point.0 - previous.0) as f64;
+                let edge = (end, slope * (end - previous.0) as f64 + previous.1);
+                sum += area(previous, edge);
+                if is_float {
+                    previous = edge;
                 } else {
-                    before.0 = end;
+                    previous.0 = end;
                     to.1 = edge.1;
                 }
             }
@@ -59,10 +59,10 @@ pub(super) fn integral(
             (start, end) = bucket(point.0);
             sum = 0.0;
         }
-        sum += area(before, to);
-        before = *point;
+        sum += area(previous, to);
+        previous = *point;
     }
-    if before.0 != start {
+    if previous.0 != start {
         out.push((start, sum));
     }
     out
@@ -73,8 +73,8 @@ mod tests {
     use super::*;
     use crate::scan::TimeBounds;
 
-    fn buckets(every: i64) -> Buckets {
-        Buckets {
+    fn buckets(every: i64) -> TimeBuckets {
+        TimeBuckets {
             every,
             offset: 0,
             months: 0,
@@ -87,10 +87,10 @@ mod tests {
     #[test]
     fn integers_differ_from_floats_as_in_influxdb() {
         let points = [(5, 0.0), (15, 10.0)];
-        let of = |floats, every| integral(&points, floats, 1, &buckets(every));
-        assert_eq!(of(true, 10), vec![(0, 12.5), (10, 37.5)]);
-        assert_eq!(of(false, 10), vec![(0, 12.5), (10, 12.5)]);
-        assert_eq!(of(true, 0), vec![(0, 50.0)]);
-        assert_eq!(of(false, 0), vec![(5, 50.0)]);
+        let integrate = |is_float, every| integral(&points, is_float, 1, &buckets(every));
+        assert_eq!(integrate(true, 10), vec![(0, 12.5), (10, 37.5)]);
+        assert_eq!(integrate(false, 10), vec![(0, 12.5), (10, 12.5)]);
+        assert_eq!(integrate(true, 0), vec![(0, 50.0)]);
+        assert_eq!(integrate(false, 0), vec![(5, 50.0)]);
     }
 }

@@ -1,42 +1,42 @@
 //! Buckets of calendar months, whose lengths differ.
 
 use points::calendar::DAY_NS;
-use points::calendar::{first_day_of_month, month_of_day};
+use points::calendar::{first_day_of_month, month_from_days};
 
 use super::{MAX_TIME, MIN_TIME};
-use crate::zone::Zone;
+use crate::zone::ZoneOffsets;
 
 /// Buckets of a number of months, counted from January 1970 in a time zone.
-pub struct Months {
+pub struct MonthBuckets {
     pub length: i64,
-    pub zone: Option<&'static Zone>,
+    pub zone: Option<&'static ZoneOffsets>,
 }
 
-impl Months {
+impl MonthBuckets {
     /// The number of the bucket that contains a time.
-    pub fn number(&self, time: i64) -> i64 {
+    pub fn index(&self, time: i64) -> i64 {
         let local = i128::from(time) + i128::from(self.zone.map_or(0, |zone| zone.offset(time)));
         // Days of 64 bits of nanoseconds fit.
         let day = local.div_euclid(i128::from(DAY_NS)) as i64;
-        let mut number = month_of_day(day).div_euclid(self.length);
+        let mut index = month_from_days(day).div_euclid(self.length);
         // Clocks that go back over midnight show the last day of a month again.
-        while time >= self.start(number + 1) && self.start(number + 1) < MAX_TIME {
-            number += 1;
+        while time >= self.start(index + 1) && self.start(index + 1) < MAX_TIME {
+            index += 1;
         }
-        number
+        index
     }
 
     /// The start and the end (excluded) of the bucket that contains a time.
     pub fn window(&self, time: i64) -> (i64, i64) {
-        let number = self.number(time);
-        (self.start(number), self.start(number.saturating_add(1)))
+        let index = self.index(time);
+        (self.start(index), self.start(index.saturating_add(1)))
     }
 
     /// The first time at which clocks show the first day of a bucket.
-    pub fn start(&self, number: i64) -> i64 {
+    pub fn start(&self, index: i64) -> i64 {
         /// January of the years 1500 and 2500, beyond all times.
         const MONTHS: std::ops::RangeInclusive<i64> = -5_640..=6_360;
-        let month = number.saturating_mul(self.length);
+        let month = index.saturating_mul(self.length);
         let month = month.clamp(*MONTHS.start(), *MONTHS.end());
         let local = i128::from(first_day_of_month(month)) * i128::from(DAY_NS);
         let clamped = |time: i128| {
@@ -56,7 +56,8 @@ impl Months {
             // Clocks skip midnight: the month begins with their change.
             None => {
                 let latest = clamped(local - before.min(after));
-                zone.change_until(latest).map_or(latest, |change| change.at)
+                zone.last_change_at(latest)
+                    .map_or(latest, |change| change.time)
             }
         }
     }
@@ -68,36 +69,40 @@ mod tests {
 
     use super::*;
 
-    fn months(length: i64, zone: Option<chrono_tz::Tz>) -> Months {
-        Months {
+    fn months(length: i64, zone: Option<chrono_tz::Tz>) -> MonthBuckets {
+        MonthBuckets {
             length,
-            zone: zone.map(Zone::of),
+            zone: zone.map(ZoneOffsets::get),
         }
     }
 
-    fn at(text: &str) -> i64 {
+    fn parse_time(text: &str) -> i64 {
         let time = chrono::DateTime::parse_from_rfc3339(text).unwrap();
         time.timestamp_nanos_opt().unwrap()
     }
 
     #[test]
-    fn buckets_begin_on_the_first_day() {
+    fn month_buckets_start_on_first_day() {
         let utc = months(1, None);
-        let leap = utc.window(at("2024-02-29T23:59:59Z"));
+        let leap = utc.window(parse_time("2024-02-29T23:59:59Z"));
         assert_eq!(
             leap,
-            (at("2024-02-01T00:00:00Z"), at("2024-03-01T00:00:00Z"))
+            (
+                parse_time("2024-02-01T00:00:00Z"),
+                parse_time("2024-03-01T00:00:00Z")
+            )
         );
-        let quarter = months(3, Some(chrono_tz::Europe::Berlin)).window(at("2026-03-31T21:59:59Z"));
+        let quarter =
+            months(3, Some(chrono_tz::Europe::Berlin)).window(parse_time("2026-03-31T21:59:59Z"));
         assert_eq!(
             quarter,
             (
-                at("2026-01-01T00:00:00+01:00"),
-                at("2026-04-01T00:00:00+02:00")
+                parse_time("2026-01-01T00:00:00+01:00"),
+                parse_time("2026-04-01T00:00:00+02:00")
             )
         );
         let year = months(12, None).window(-1);
-        assert_eq!(year, (at("1969-01-01T00:00:00Z"), 0));
+        assert_eq!(year, (parse_time("1969-01-01T00:00:00Z"), 0));
     }
 
     proptest! {

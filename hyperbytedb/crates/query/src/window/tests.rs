@@ -14,8 +14,8 @@ const MARCH_25: i64 = 18_346 * DAY;
 /// Midnight of 2020-10-21 in UTC; clocks in Europe change at 01:00 on the 25th.
 const OCTOBER_21: i64 = 18_556 * DAY;
 
-fn buckets(every: i64, offset: i64, timezone: Tz, ascending: bool) -> Buckets {
-    Buckets {
+fn buckets(every: i64, offset: i64, timezone: Tz, ascending: bool) -> TimeBuckets {
+    TimeBuckets {
         every,
         offset,
         months: 0,
@@ -29,7 +29,7 @@ fn buckets(every: i64, offset: i64, timezone: Tz, ascending: bool) -> Buckets {
 }
 
 /// The length in hours of each of `count` buckets. `from` must be the start of the first.
-fn hours(buckets: &Buckets, from: i64, count: usize) -> Vec<i64> {
+fn bucket_hours(buckets: &TimeBuckets, from: i64, count: usize) -> Vec<i64> {
     assert_eq!(buckets.label(from), from);
     let mut start = from;
     let mut out = Vec::new();
@@ -42,27 +42,39 @@ fn hours(buckets: &Buckets, from: i64, count: usize) -> Vec<i64> {
 }
 
 #[test]
-fn a_day_with_a_change_is_an_hour_shorter_or_longer() {
+fn day_with_clock_change_has_23_or_25_hours() {
     let rome = chrono_tz::Europe::Rome;
     let from_eight = buckets(DAY, 8 * HOUR, rome, true);
     assert_eq!(
-        hours(&from_eight, MARCH_25 + 2 * DAY + 7 * HOUR, 4),
+        bucket_hours(&from_eight, MARCH_25 + 2 * DAY + 7 * HOUR, 4),
         [24, 23, 24, 24]
     );
     assert_eq!(
-        hours(&from_eight, OCTOBER_21 + 2 * DAY + 6 * HOUR, 4),
+        bucket_hours(&from_eight, OCTOBER_21 + 2 * DAY + 6 * HOUR, 4),
         [24, 25, 24, 24]
     );
     // Days that begin with the repeated hour, and with the skipped one.
     let from_two = buckets(DAY, 2 * HOUR, rome, true);
-    assert_eq!(hours(&from_two, MARCH_25 + 3 * DAY + HOUR, 3), [24, 23, 24]);
-    assert_eq!(hours(&from_two, OCTOBER_21 + 3 * DAY, 3), [24, 25, 24]);
+    assert_eq!(
+        bucket_hours(&from_two, MARCH_25 + 3 * DAY + HOUR, 3),
+        [24, 23, 24]
+    );
+    assert_eq!(
+        bucket_hours(&from_two, OCTOBER_21 + 3 * DAY, 3),
+        [24, 25, 24]
+    );
     // 2019-11-03: midnight is repeated in Havana.
     let havana = buckets(DAY, 0, chrono_tz::America::Havana, true);
-    assert_eq!(hours(&havana, 18_203 * DAY + 4 * HOUR, 3), [25, 24, 24]);
+    assert_eq!(
+        bucket_hours(&havana, 18_203 * DAY + 4 * HOUR, 3),
+        [25, 24, 24]
+    );
     // 2018-11-04: midnight is skipped in São Paulo.
     let sao_paulo = buckets(DAY, 0, chrono_tz::America::Sao_Paulo, true);
-    assert_eq!(hours(&sao_paulo, 17_838 * DAY + 3 * HOUR, 3), [24, 23, 24]);
+    assert_eq!(
+        bucket_hours(&sao_paulo, 17_838 * DAY + 3 * HOUR, 3),
+        [24, 23, 24]
+    );
 }
 
 #[test]
@@ -70,7 +82,7 @@ fn weeks_begin_on_mondays() {
     let rome = chrono_tz::Europe::Rome;
     let weeks = buckets(WEEK, 4 * DAY, rome, true);
     let monday = MARCH_25 - 2 * DAY - HOUR;
-    assert_eq!(hours(&weeks, monday, 2), [167, 168]);
+    assert_eq!(bucket_hours(&weeks, monday, 2), [167, 168]);
     assert_eq!(
         weeks.label(MARCH_25 + 5 * DAY + 8 * HOUR),
         monday + WEEK - HOUR
@@ -78,7 +90,7 @@ fn weeks_begin_on_mondays() {
 }
 
 #[test]
-fn clocks_that_change_by_whole_buckets_move_nothing() {
+fn clock_change_by_whole_buckets_keeps_boundaries() {
     for every in [30 * MINUTE, HOUR] {
         let mut buckets = buckets(every, 7 * MINUTE, chrono_tz::Europe::Rome, true);
         buckets.time = TimeBounds {
@@ -91,17 +103,20 @@ fn clocks_that_change_by_whole_buckets_move_nothing() {
             .expect("it moves nothing");
         for minutes in 0..14 * 24 * 60 {
             let time = MARCH_25 + minutes * MINUTE;
-            let into = (time - window.offset).rem_euclid(window.every);
-            assert_eq!(buckets.window(time), (time - into, time - into + every));
+            let elapsed = (time - window.offset).rem_euclid(window.every);
+            assert_eq!(
+                buckets.window(time),
+                (time - elapsed, time - elapsed + every)
+            );
         }
     }
 }
 
 /// InfluxDB's rule for the start of a bucket, since version 1.8.4.
-fn truncated(buckets: &Buckets, zone: Tz, time: i64) -> i64 {
-    let clocks = zone_offset(zone, time);
-    let start = time - (time + clocks - buckets.offset).rem_euclid(buckets.every);
-    let change = clocks - zone_offset(zone, start);
+fn influxdb_bucket_start(buckets: &TimeBuckets, zone: Tz, time: i64) -> i64 {
+    let utc_offset = zone_offset(zone, time);
+    let start = time - (time + utc_offset - buckets.offset).rem_euclid(buckets.every);
+    let change = utc_offset - zone_offset(zone, start);
     if change.abs() < buckets.every {
         start + change
     } else {
@@ -110,7 +125,7 @@ fn truncated(buckets: &Buckets, zone: Tz, time: i64) -> i64 {
 }
 
 #[test]
-fn buckets_are_those_of_influxdb() {
+fn bucket_starts_match_influxdb() {
     let rome = chrono_tz::Europe::Rome;
     let offsets = [
         (DAY, 0),
@@ -132,7 +147,7 @@ fn buckets_are_those_of_influxdb() {
         for from in [MARCH_25, OCTOBER_21] {
             for minutes in 0..14 * 24 * 60 {
                 let time = from + minutes * MINUTE;
-                let start = truncated(&buckets, rome, time);
+                let start = influxdb_bucket_start(&buckets, rome, time);
                 assert_eq!(buckets.label(time), start, "{every} {offset} {time}");
             }
         }
@@ -161,11 +176,11 @@ fn times() -> impl Strategy<Value = (Tz, i64)> {
         0..400_usize,
         prop_oneof![-3 * DAY..3 * DAY, -2 * HOUR..2 * HOUR, -1..=1_i64],
     );
-    near.prop_map(|(zone, change, by)| {
+    near.prop_map(|(zone, change, shift)| {
         // Since 1800.
-        let changes = Zone::of(zone).changes_after(-170 * 366 * DAY);
-        let at = changes.get(change % changes.len().max(1));
-        (zone, at.map_or(0, |change| change.at) + by)
+        let changes = ZoneOffsets::get(zone).changes_after(-170 * 366 * DAY);
+        let selected = changes.get(change % changes.len().max(1));
+        (zone, selected.map_or(0, |change| change.time) + shift)
     })
 }
 
@@ -225,7 +240,7 @@ proptest! {
     }
 
     #[test]
-    fn buckets_of_a_reader_are_the_same(
+    fn scan_window_matches_zoned_buckets(
         (zone, time) in times(),
         (every, offset) in intervals(),
         range in 0..3 * DAY,
@@ -234,8 +249,8 @@ proptest! {
         buckets.time = TimeBounds { min: time, max: time + range };
         if let Some(Some(window)) = buckets.as_scan_window() {
             for time in [time, time + range / 3, time + range] {
-                let into = (time - window.offset).rem_euclid(window.every);
-                prop_assert_eq!(buckets.label(time), time - into);
+                let elapsed = (time - window.offset).rem_euclid(window.every);
+                prop_assert_eq!(buckets.label(time), time - elapsed);
             }
         }
     }
@@ -243,12 +258,12 @@ proptest! {
 
 proptest! {
     #[test]
-    fn consecutive_times_are_those_that_filling_would_visit(
+    fn are_consecutive_matches_fill_order(
         every in 1..4_i64, offset in -2..3_i64, ascending in any::<bool>(), times in prop::collection::vec(-3..4_i64, 1..4),
     ) {
         let time = TimeBounds { min: MIN_TIME, max: MAX_TIME };
-        let buckets = Buckets { every, offset: offset % every, months: 0, timezone: None, time, ascending };
-        let visited = std::iter::successors(Some(buckets.label(times[0])), |at| Some(buckets.next(*at)));
+        let buckets = TimeBuckets { every, offset: offset % every, months: 0, timezone: None, time, ascending };
+        let visited = std::iter::successors(Some(buckets.label(times[0])), |time| Some(buckets.next(*time)));
         prop_assert_eq!(buckets.are_consecutive(&times), visited.take(times.len()).eq(times.iter().copied()));
     }
 }

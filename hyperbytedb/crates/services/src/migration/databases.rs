@@ -5,13 +5,13 @@
 
 use migration_protocol::{SourceDatabase, SyncRequest, describe_duration};
 use storage::migration::{MigratedDatabase, MigratedPolicy, Ownership};
-use storage::{Change, Database, Policy, PolicyChange, Schema, StorageError, Version};
+use storage::{Database, Policy, PolicyChange, Schema, SchemaChange, StorageError, Version};
 
-use super::Plan;
+use super::SchemaPlan;
 use super::source::is_older;
 
 /// Returns true if clients may have written into a policy of a database.
-pub type ClientPoints<'a> = &'a dyn Fn(&str, &str) -> bool;
+pub type HasClientPoints<'a> = &'a dyn Fn(&str, &str) -> bool;
 
 /// # Errors
 /// When no migration is open, or the options of a policy are invalid.
@@ -19,10 +19,10 @@ pub fn plan(
     schema: &Schema,
     request: &SyncRequest,
     as_of_ns: i64,
-    has_client_points: ClientPoints<'_>,
-) -> Result<Plan, StorageError> {
+    has_client_points: HasClientPoints<'_>,
+) -> Result<SchemaPlan, StorageError> {
     let migration = schema.open_migration()?;
-    let mut plan = Plan::default();
+    let mut plan = SchemaPlan::default();
     let removed = request.removed_databases.iter().map(|name| SourceDatabase {
         name: name.clone(),
         ..SourceDatabase::default()
@@ -51,7 +51,7 @@ pub fn plan(
         if link.is_removed {
             planner.remove(&mut plan);
         } else {
-            planner.follow(&mut plan)?;
+            planner.sync_database(&mut plan)?;
         }
     }
     Ok(plan)
@@ -63,8 +63,8 @@ pub fn plan(
 /// When no migration is open.
 pub fn plan_closing(
     schema: &Schema,
-    has_client_points: ClientPoints<'_>,
-) -> Result<Plan, StorageError> {
+    has_client_points: HasClientPoints<'_>,
+) -> Result<SchemaPlan, StorageError> {
     let migration = schema.open_migration()?;
     let removed = schema.databases.values().filter(|database| {
         let record = migration.databases.get(&database.name);
@@ -73,33 +73,33 @@ pub fn plan_closing(
             .is_some_and(|link| link.is_removed)
             && record.is_some_and(|record| !is_used_by_clients(database, record, has_client_points))
     });
-    let changes = removed.map(|database| Change::DropDatabase {
+    let changes = removed.map(|database| SchemaChange::DropDatabase {
         name: database.name.clone(),
     });
-    Ok(Plan {
+    Ok(SchemaPlan {
         changes: changes.collect(),
-        ..Plan::default()
+        ..SchemaPlan::default()
     })
 }
 
 fn is_used_by_clients(
     database: &Database,
     record: &MigratedDatabase,
-    has_client_points: ClientPoints<'_>,
+    has_client_points: HasClientPoints<'_>,
 ) -> bool {
     let mut policies = database.policies.iter();
     record.ownership != Ownership::Migration
         || policies.any(|policy| has_client_points(&database.name, &policy.name))
 }
 
-fn create_database(source: &SourceDatabase, record: &MigratedDatabase) -> Change {
+fn create_database(source: &SourceDatabase, record: &MigratedDatabase) -> SchemaChange {
     let policies = source.policies.iter().filter(|(name, _)| {
         let policy = record.policies.get(name);
         policy.is_none_or(|policy| policy.ownership != Ownership::Dropped)
     });
     // The first policy of a database is its default.
     let first = policies.min_by_key(|(name, _)| *name != source.default_policy);
-    Change::CreateDatabase {
+    SchemaChange::CreateDatabase {
         name: source.name.clone(),
         policy: first.cloned(),
     }
@@ -111,7 +111,7 @@ struct DatabasePlanner<'a> {
     source: &'a SourceDatabase,
     record: &'a MigratedDatabase,
     database: &'a Database,
-    has_client_points: ClientPoints<'a>,
+    has_client_points: HasClientPoints<'a>,
 }
 
 impl DatabasePlanner<'_> {
@@ -127,7 +127,7 @@ impl DatabasePlanner<'_> {
     }
 
     /// The old server has dropped the database.
-    fn remove(&self, plan: &mut Plan) {
+    fn remove(&self, plan: &mut SchemaPlan) {
         let name = &self.database.name;
         if is_used_by_clients(self.database, self.record, self.has_client_points) {
             plan.notes.push(format!(
@@ -136,44 +136,44 @@ impl DatabasePlanner<'_> {
         } else if self.request.policy.is_none() && !self.has_client_deletes() {
             return plan
                 .changes
-                .push(Change::DropDatabase { name: name.clone() });
+                .push(SchemaChange::DropDatabase { name: name.clone() });
         }
         self.drop_policies(Some(&self.database.default_policy), plan);
-        self.follow_subscriptions(plan);
+        self.sync_subscriptions(plan);
     }
 
     /// Client tombstones would be dropped with the database, but are needed if the old server creates it again.
     fn has_client_deletes(&self) -> bool {
-        let mut stones = self.schema.tombstones(self.database.stored_name()).iter();
-        stones.any(|stone| stone.tombstone.floor == Version::ZERO)
+        let mut tombstones = self.schema.tombstones(self.database.stored_name()).iter();
+        tombstones.any(|record| record.tombstone.floor == Version::ZERO)
     }
 
-    fn follow(&self, plan: &mut Plan) -> Result<(), StorageError> {
-        let before = plan.changes.len();
+    fn sync_database(&self, plan: &mut SchemaPlan) -> Result<(), StorageError> {
+        let changes_before = plan.changes.len();
         for (name, options) in &self.source.policies {
-            self.follow_policy(name, options, plan)?;
+            self.sync_policy(name, options, plan)?;
         }
         self.drop_policies(None, plan);
-        if plan.changes.len() == before {
-            self.follow_default_policy(plan);
-            self.follow_subscriptions(plan);
+        if plan.changes.len() == changes_before {
+            self.sync_default_policy(plan);
+            self.sync_subscriptions(plan);
         }
         Ok(())
     }
 
-    fn follow_policy(
+    fn sync_policy(
         &self,
         name: &str,
         source: &PolicyChange,
-        plan: &mut Plan,
+        plan: &mut SchemaPlan,
     ) -> Result<(), StorageError> {
         let (record, database) = (self.policy_record(name), self.database.name.clone());
-        let mut policy = record.edits.over(source);
+        let mut policy = record.edits.with_defaults(source);
         if let Some(duration) = policy.duration_ns.filter(|duration| *duration > 0) {
             // One may come from a client and the other from the old server.
             policy.shard_duration_ns = policy.shard_duration_ns.map(|shard| shard.min(duration));
         }
-        let wanted = Policy::new(name, &policy, Version::ZERO)?;
+        let desired = Policy::new(name, &policy, Version::ZERO)?;
         let existing = self
             .database
             .policies
@@ -182,20 +182,20 @@ impl DatabasePlanner<'_> {
         let name = name.to_string();
         match (existing, record.ownership) {
             (_, Ownership::Dropped) => {}
-            (None, _) => plan.changes.push(Change::CreatePolicy { database, name, policy }),
-            (Some(existing), _) if existing.same_as(&wanted) => {}
+            (None, _) => plan.changes.push(SchemaChange::CreatePolicy { database, name, policy }),
+            (Some(existing), _) if existing.same_as(&desired) => {}
             (Some(_), Ownership::Migration) => {
                 // Without a value, ALTER would leave a limit in place.
-                policy.future_limit_ns = Some(wanted.future_limit_ns);
-                policy.past_limit_ns = Some(wanted.past_limit_ns);
-                policy.shard_duration_ns = Some(wanted.shard_duration_ns);
-                plan.changes.push(Change::AlterPolicy { database, name, policy });
+                policy.future_limit_ns = Some(desired.future_limit_ns);
+                policy.past_limit_ns = Some(desired.past_limit_ns);
+                policy.shard_duration_ns = Some(desired.shard_duration_ns);
+                plan.changes.push(SchemaChange::AlterPolicy { database, name, policy });
             }
-            (Some(existing), _) if existing.duration_ns != wanted.duration_ns => plan.notes.push(format!(
+            (Some(existing), _) if existing.duration_ns != desired.duration_ns => plan.notes.push(format!(
                 "retention policy {name:?} of {database:?} was created here and keeps its duration of {}; in InfluxDB it \
                  is {}",
                 describe_duration(existing.duration_ns),
-                describe_duration(wanted.duration_ns)
+                describe_duration(desired.duration_ns)
             )),
             (Some(_), _) => {}
         }
@@ -203,7 +203,7 @@ impl DatabasePlanner<'_> {
     }
 
     /// Drops the policies that the old server no longer has.
-    fn drop_policies(&self, except: Option<&str>, plan: &mut Plan) {
+    fn drop_policies(&self, except: Option<&str>, plan: &mut SchemaPlan) {
         let database = &self.database.name;
         for Policy { name, .. } in &self.database.policies {
             let is_in_source = self
@@ -221,7 +221,7 @@ impl DatabasePlanner<'_> {
                      because clients have written to it"
                 ));
             } else {
-                plan.changes.push(Change::DropPolicy {
+                plan.changes.push(SchemaChange::DropPolicy {
                     database: database.clone(),
                     name: name.clone(),
                 });
@@ -229,14 +229,14 @@ impl DatabasePlanner<'_> {
         }
     }
 
-    fn follow_default_policy(&self, plan: &mut Plan) {
-        let (wanted, current) = (&self.source.default_policy, &self.database.default_policy);
-        if wanted == current
+    fn sync_default_policy(&self, plan: &mut SchemaPlan) {
+        let (desired, current) = (&self.source.default_policy, &self.database.default_policy);
+        if desired == current
             || !self
                 .database
                 .policies
                 .iter()
-                .any(|policy| policy.name == *wanted)
+                .any(|policy| policy.name == *desired)
         {
             return;
         }
@@ -246,21 +246,21 @@ impl DatabasePlanner<'_> {
                 default: true,
                 ..PolicyChange::default()
             };
-            plan.changes.push(Change::AlterPolicy {
+            plan.changes.push(SchemaChange::AlterPolicy {
                 database,
-                name: wanted.clone(),
+                name: desired.clone(),
                 policy,
             });
         } else {
             plan.notes.push(format!(
-                "the default retention policy of {database:?} stays {current:?}; in InfluxDB it is {wanted:?}"
+                "the default retention policy of {database:?} stays {current:?}; in InfluxDB it is {desired:?}"
             ));
         }
     }
 
     /// Subscriptions exist from the start, since InfluxDB's subscribers do not see the writes of clients that have
     /// moved. They get no migrated points, which InfluxDB has delivered itself.
-    fn follow_subscriptions(&self, plan: &mut Plan) {
+    fn sync_subscriptions(&self, plan: &mut SchemaPlan) {
         if !self.request.includes_subscriptions {
             return;
         }
@@ -280,22 +280,23 @@ impl DatabasePlanner<'_> {
         // If its policy is dropped first, the subscription goes with it.
         plan.changes.splice(
             0..0,
-            outdated.map(|subscription| Change::DropSubscription {
+            outdated.map(|subscription| SchemaChange::DropSubscription {
                 database: database.clone(),
                 policy: subscription.policy.clone(),
                 name: subscription.name.clone(),
             }),
         );
-        let missing = self.source.subscriptions.iter().filter(|wanted| {
+        let missing = self.source.subscriptions.iter().filter(|desired| {
             let mut existing = existing.iter();
-            ownership(&wanted.policy, &wanted.name) != Ownership::Dropped
+            ownership(&desired.policy, &desired.name) != Ownership::Dropped
                 && !existing
-                    .any(|other| (&other.policy, &other.name) == (&wanted.policy, &wanted.name))
+                    .any(|other| (&other.policy, &other.name) == (&desired.policy, &desired.name))
         });
-        plan.changes
-            .extend(missing.map(|subscription| Change::CreateSubscription {
+        plan.changes.extend(
+            missing.map(|subscription| SchemaChange::CreateSubscription {
                 database: database.clone(),
                 subscription: subscription.clone(),
-            }));
+            }),
+        );
     }
 }

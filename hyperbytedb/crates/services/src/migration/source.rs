@@ -18,13 +18,13 @@ pub enum SourceError {
     )]
     OtherServer,
     #[error(
-        "the source is from {given}, but {database:?} was copied as of {applied}, so this run would undo newer \
+        "the source is from {source_time}, but {database:?} was copied as of {applied_time}, so this run would undo newer \
          changes: use a newer source, or add --force if this is InfluxDB's current state"
     )]
-    Older {
+    StaleSource {
         database: String,
-        given: String,
-        applied: String,
+        source_time: String,
+        applied_time: String,
     },
     #[error(
         "the migration of {0:?} is finished, and copying it again would restore data that clients have since deleted: \
@@ -32,12 +32,12 @@ pub enum SourceError {
     )]
     Finished(String),
     #[error(
-        "{database:?} is already being copied from {linked:?} and cannot also be copied from {given:?}"
+        "{database:?} is already being copied from {linked:?} and cannot also be copied from {requested:?}"
     )]
     OtherDatabase {
         database: String,
         linked: String,
-        given: String,
+        requested: String,
     },
     #[error(
         "database {old:?} was renamed to {new:?}: free the old name with DROP DATABASE, or choose another with --db"
@@ -52,8 +52,8 @@ pub fn is_older(as_of_ns: i64, applied_ns: i64) -> bool {
 /// # Errors
 /// When the source must not be applied.
 pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<(), SourceError> {
-    let open = schema.open_migration().ok();
-    let link = |name: &str| open?.databases.get(name)?.link.as_ref();
+    let open_migration = schema.open_migration().ok();
+    let link = |name: &str| open_migration?.databases.get(name)?.link.as_ref();
     for database in &request.databases {
         let name = &database.name;
         if let Some(target) = schema
@@ -70,14 +70,16 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
             return Err(SourceError::OtherDatabase {
                 database: name.clone(),
                 linked: link.source_name.clone(),
-                given: database.source_name.clone(),
+                requested: database.source_name.clone(),
             });
         }
     }
     let Some(migration) = schema.migration.as_ref().filter(|_| !request.is_forced) else {
         return Ok(());
     };
-    if open.is_some() && !is_same_server(&migration.source_marks, &request.source_marks) {
+    if open_migration.is_some()
+        && !is_same_server(&migration.source_fingerprints, &request.source_marks)
+    {
         return Err(SourceError::OtherServer);
     }
     let names = request.databases.iter().map(|database| &database.name);
@@ -87,12 +89,12 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
         }
         let run = link(name).and_then(|link| link.run);
         if let Some(run) = run.filter(|run| is_older(as_of_ns, run.as_of_ns)) {
-            let time =
+            let format_time =
                 |ns| DateTime::from_timestamp_nanos(ns).to_rfc3339_opts(SecondsFormat::Secs, true);
-            return Err(SourceError::Older {
+            return Err(SourceError::StaleSource {
                 database: name.clone(),
-                given: time(as_of_ns),
-                applied: time(run.as_of_ns),
+                source_time: format_time(as_of_ns),
+                applied_time: format_time(run.as_of_ns),
             });
         }
     }
@@ -100,15 +102,15 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
 }
 
 /// Files identify their server by its id. A URL does not reveal the id, so any shared mark, such as a shard, counts.
-fn is_same_server(known: &BTreeSet<String>, given: &BTreeSet<String>) -> bool {
-    let has =
+fn is_same_server(recorded: &BTreeSet<String>, actual: &BTreeSet<String>) -> bool {
+    let has_kind =
         |marks: &BTreeSet<String>, kind: &str| marks.iter().any(|mark| mark.starts_with(kind));
-    let mut shared = known.intersection(given);
-    if has(known, "cluster:") && has(given, "cluster:") {
+    let mut shared = recorded.intersection(actual);
+    if has_kind(recorded, "cluster:") && has_kind(actual, "cluster:") {
         return shared.any(|mark| mark.starts_with("cluster:"));
     }
     // A server without shards had nothing that could be lost.
-    shared.next().is_some() || !has(known, "shard:")
+    shared.next().is_some() || !has_kind(recorded, "shard:")
 }
 
 #[cfg(test)]
@@ -116,9 +118,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn server_is_recognised_by_its_id_before_other_marks() {
+    fn server_id_takes_precedence_over_other_marks() {
         let marks = |text: &str| text.split(' ').map(str::to_string).collect();
-        let is_same = |known, given| is_same_server(&marks(known), &marks(given));
+        let is_same = |recorded, actual| is_same_server(&marks(recorded), &marks(actual));
         assert!(is_same("cluster:1 shard:a", "cluster:1 shard:b"));
         assert!(!is_same("cluster:1 shard:a", "cluster:2 shard:a"));
         assert!(is_same("url:x shard:a", "cluster:2 shard:a"));

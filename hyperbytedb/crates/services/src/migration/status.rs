@@ -15,12 +15,14 @@ pub fn describe(schema: &Schema, as_of_ns: i64) -> Status {
             };
             (policy.name.clone(), status)
         });
-        let described = DatabaseStatus {
+        let database_status = DatabaseStatus {
             created_ns: Some(database.created.time_ns()),
             policies: policies.collect(),
             ..DatabaseStatus::default()
         };
-        status.databases.insert(database.name.clone(), described);
+        status
+            .databases
+            .insert(database.name.clone(), database_status);
     }
     let Some(migration) = &schema.migration else {
         return status;
@@ -32,8 +34,11 @@ pub fn describe(schema: &Schema, as_of_ns: i64) -> Status {
             continue;
         };
         let database = status.databases.entry(name.clone()).or_default();
-        let by_time = migration.versions().for_snapshot(as_of_ns);
-        database.source_version = Some(link.run.map_or(by_time, |run| run.version.max(by_time)));
+        let snapshot_version = migration.versions().for_snapshot(as_of_ns);
+        database.source_version = Some(
+            link.run
+                .map_or(snapshot_version, |run| run.version.max(snapshot_version)),
+        );
         database.source_name = Some(link.source_name.clone());
         database.run = link.run;
         database.queries.clone_from(&link.queries);

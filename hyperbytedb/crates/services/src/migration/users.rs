@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use migration_protocol::COPY_USER;
 use migration_protocol::SourceUser;
 use storage::migration::{MigratedUser, Migration, Ownership};
-use storage::{Change, Privilege, Schema, StorageError, User};
+use storage::{Privilege, Schema, SchemaChange, StorageError, User};
 
-use super::Plan;
+use super::SchemaPlan;
 use super::source::is_older;
 
 /// # Errors
@@ -16,7 +16,7 @@ pub fn plan(
     schema: &Schema,
     source: &[SourceUser],
     as_of_ns: i64,
-    plan: &mut Plan,
+    plan: &mut SchemaPlan,
 ) -> Result<(), StorageError> {
     let migration = schema.open_migration()?;
     if is_older(as_of_ns, migration.users_as_of_ns) {
@@ -45,18 +45,18 @@ pub fn plan(
         match (existing.get(name.as_str()), record.ownership) {
             (None, Ownership::Unclaimed | Ownership::Migration) => create(source, &record, plan),
             (Some(user), Ownership::Migration) => {
-                follow_password(source, &record, plan);
-                follow_privileges(schema, migration, (source, &record, user), plan);
+                sync_password(source, &record, plan);
+                sync_privileges(schema, migration, (source, &record, user), plan);
                 let (user_name, privilege) = (name.clone(), Privilege::All);
                 match (user.admin, record.admin.unwrap_or(source.is_admin)) {
-                    (false, true) => plan.changes.push(Change::Grant {
+                    (false, true) => plan.changes.push(SchemaChange::Grant {
                         user: user_name,
                         database: None,
                         privilege,
                     }),
                     (true, false) => demotions.push((
                         *user,
-                        Change::Revoke {
+                        SchemaChange::Revoke {
                             user: user_name,
                             database: None,
                             privilege,
@@ -86,7 +86,7 @@ pub fn plan(
     demotions.extend(dropped.map(|user| {
         (
             user,
-            Change::DropUser {
+            SchemaChange::DropUser {
                 name: user.name.clone(),
             },
         )
@@ -97,33 +97,33 @@ pub fn plan(
     Ok(())
 }
 
-fn create(source: &SourceUser, record: &MigratedUser, plan: &mut Plan) {
-    let Some(hash) = wanted_hash(source, record) else {
+fn create(source: &SourceUser, record: &MigratedUser, plan: &mut SchemaPlan) {
+    let Some(hash) = desired_hash(source, record) else {
         return plan.problems.push(format!(
             "user {:?} is missing, because passwords are only in InfluxDB's files: run again with a backup or the data \
              directory, or add --skip users",
             source.name
         ));
     };
-    plan.changes.push(Change::CreateUser {
+    plan.changes.push(SchemaChange::CreateUser {
         name: source.name.clone(),
         hash: hash.clone(),
         admin: record.admin.unwrap_or(source.is_admin),
     });
 }
 
-fn wanted_hash<'a>(source: &'a SourceUser, record: &'a MigratedUser) -> Option<&'a String> {
-    let of_client = record.has_client_password.then_some(&record.hash);
-    of_client.or(source.hash.as_ref())
+fn desired_hash<'a>(source: &'a SourceUser, record: &'a MigratedUser) -> Option<&'a String> {
+    let client_hash = record.has_client_password.then_some(&record.hash);
+    client_hash.or(source.hash.as_ref())
 }
 
-fn follow_password(source: &SourceUser, record: &MigratedUser, plan: &mut Plan) {
-    match wanted_hash(source, record) {
+fn sync_password(source: &SourceUser, record: &MigratedUser, plan: &mut SchemaPlan) {
+    match desired_hash(source, record) {
         Some(hash) if *hash == record.hash => {}
-        Some(hash) => plan.changes.push(Change::SetPassword {
+        Some(hash) => plan.changes.push(SchemaChange::SetPassword {
             name: source.name.clone(),
             hash: hash.clone(),
-            instead_of: None,
+            expected_hash: None,
         }),
         None => plan.notes.push(format!(
             "the password of user {:?} is unchanged since the last run from files: a running InfluxDB does not reveal passwords",
@@ -133,11 +133,11 @@ fn follow_password(source: &SourceUser, record: &MigratedUser, plan: &mut Plan) 
 }
 
 /// Follows the privileges on the databases of the migration, and on those that clients have granted.
-fn follow_privileges(
+fn sync_privileges(
     schema: &Schema,
     migration: &Migration,
     (source, record, user): (&SourceUser, &MigratedUser, &User),
-    plan: &mut Plan,
+    plan: &mut SchemaPlan,
 ) {
     let linked = migration
         .databases
@@ -154,24 +154,24 @@ fn follow_privileges(
         let link = migration.live_link(database);
         let base = link.and_then(|link| source.privileges.get(&link.source_name).copied());
         let edit = record.privileges.get(database);
-        let wanted = edit
+        let desired = edit
             .map(|edit| edit.apply(base.unwrap_or(Privilege::None)))
             .or(base);
         let current = user.privileges.get(database).copied();
         // InfluxDB lists a revoked privilege, but an entry here can only be emptied, not removed.
-        if current == wanted || (current, wanted) == (Some(Privilege::None), None) {
+        if current == desired || (current, desired) == (Some(Privilege::None), None) {
             continue;
         }
-        plan.changes.push(Change::Grant {
+        plan.changes.push(SchemaChange::Grant {
             user: user.name.clone(),
             database: Some(database.clone()),
-            privilege: wanted.unwrap_or(Privilege::None),
+            privilege: desired.unwrap_or(Privilege::None),
         });
     }
 }
 
 /// Drops users and revokes admin privileges, but leaves one admin: without one, anybody could create the next.
-fn demote(schema: &Schema, demotions: Vec<(&User, Change)>, plan: &mut Plan) {
+fn demote(schema: &Schema, demotions: Vec<(&User, SchemaChange)>, plan: &mut SchemaPlan) {
     let mut admins = schema.users.iter().filter(|user| user.admin).count();
     for (user, change) in demotions {
         if user.admin && admins == 1 {

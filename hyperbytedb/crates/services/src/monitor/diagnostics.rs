@@ -11,14 +11,14 @@ use query::output::table::{TableBuilder, count, text};
 #[derive(Debug, Clone)]
 pub struct Diagnostics {
     started: DateTime<Utc>,
-    since: Instant,
+    started_instant: Instant,
 }
 
 impl Default for Diagnostics {
     fn default() -> Self {
         Self {
             started: Utc::now(),
-            since: Instant::now(),
+            started_instant: Instant::now(),
         }
     }
 }
@@ -60,14 +60,15 @@ impl Diagnostics {
                 ],
             ),
         ];
-        let wanted = |chunk: &SeriesChunk| module.is_none_or(|module| chunk.key.name == module);
-        tables.into_iter().filter(wanted).collect()
+        let is_selected =
+            |chunk: &SeriesChunk| module.is_none_or(|module| chunk.key.name == module);
+        tables.into_iter().filter(is_selected).collect()
     }
 
     /// The uptime in whole seconds.
     #[must_use]
     pub fn uptime_seconds(&self) -> u64 {
-        self.since.elapsed().as_secs()
+        self.started_instant.elapsed().as_secs()
     }
 
     /// The start time in RFC 3339.
@@ -97,7 +98,7 @@ mod tests {
     use super::Diagnostics;
 
     #[test]
-    fn one_module_can_be_asked_for() {
+    fn show_filters_by_module() {
         let diagnostics = Diagnostics::default();
         assert!(diagnostics.show(None).len() > 1);
         let build = diagnostics.show(Some("build"));

@@ -13,9 +13,9 @@ use daemon::worker::Worker;
 use metrics::{Histogram, Unit, counter, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
-use self::table::{Kind, Metric, TABLE};
+use self::table::{METRICS, Metric, MetricKind};
 
-pub use scrape::{QueryLoad, Scrape, Sources};
+pub use scrape::{MetricSources, QueryLoad, ScrapeHandler};
 
 /// The duration of a write in seconds, from its complete body to its response.
 const WRITE_SECONDS: &str = "hyperbytedb_write_duration_seconds";
@@ -28,8 +28,8 @@ const WRITE_BYTES: &str = "hyperbytedb_write_payload_bytes";
 /// When the process already has a recorder.
 pub fn install() -> Result<PrometheusHandle, String> {
     let mut builder = PrometheusBuilder::new();
-    for metric in TABLE {
-        if let Kind::Histogram(buckets) = metric.kind {
+    for metric in METRICS {
+        if let MetricKind::Histogram(buckets) = metric.kind {
             let name = Matcher::Full(metric.name.to_string());
             builder = builder
                 .set_buckets_for_metric(name, buckets)
@@ -39,7 +39,7 @@ pub fn install() -> Result<PrometheusHandle, String> {
     let recorder = builder.build_recorder();
     let handle = recorder.handle();
     metrics::set_global_recorder(recorder).map_err(|error| error.to_string())?;
-    TABLE.iter().for_each(register);
+    METRICS.iter().for_each(register);
     for kind in storage::metrics::COMPACTION_KINDS {
         counter!(storage::metrics::COMPACTION_RUNS, "kind" => kind).increment(0);
     }
@@ -48,53 +48,53 @@ pub fn install() -> Result<PrometheusHandle, String> {
 
 fn register(metric: &Metric) {
     match metric.kind {
-        Kind::Counter => {
+        MetricKind::Counter => {
             metrics::describe_counter!(metric.name, Unit::Count, metric.help);
             if metric.labels.is_empty() {
                 counter!(metric.name).increment(0);
             }
         }
-        Kind::Gauge => {
+        MetricKind::Gauge => {
             metrics::describe_gauge!(metric.name, Unit::Count, metric.help);
             if metric.labels.is_empty() {
                 gauge!(metric.name).set(0.0);
             }
         }
-        Kind::Histogram(_) => {
+        MetricKind::Histogram(_) => {
             metrics::describe_histogram!(metric.name, Unit::Count, metric.help);
             if metric.labels.is_empty() {
                 // Registering a histogram is enough for it to appear.
-                let _known = histogram!(metric.name);
+                let _registered = histogram!(metric.name);
             }
         }
     }
 }
 
 /// Regularly moves observations into their buckets, which bounds the memory of histograms that nobody scrapes.
-pub struct Upkeep(pub PrometheusHandle);
+pub struct MetricsUpkeep(pub PrometheusHandle);
 
-impl Worker for Upkeep {
+impl Worker for MetricsUpkeep {
     const NAME: &'static str = "metrics";
 
-    async fn work(&mut self) {
+    async fn run_once(&mut self) {
         self.0.run_upkeep();
     }
 
-    async fn rest(&mut self) {
+    async fn wait_until_due(&mut self) {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
 
 /// The metrics of writes, cached because a lookup by name costs more than the increment.
-pub struct Writes {
+pub struct WriteMetrics {
     bytes: Histogram,
     seconds: Histogram,
 }
 
-impl Writes {
+impl WriteMetrics {
     /// Looks up the metrics. If no recorder is installed yet, they count nothing.
     #[must_use]
-    pub fn find() -> Self {
+    pub fn register() -> Self {
         Self {
             bytes: histogram!(WRITE_BYTES),
             seconds: histogram!(WRITE_SECONDS),
@@ -102,8 +102,8 @@ impl Writes {
     }
 
     /// Records the end of a write, successful or not.
-    pub fn ended(&self, body_bytes: usize, took: Duration) {
+    pub fn record(&self, body_bytes: usize, duration: Duration) {
         self.bytes.record(body_bytes as f64);
-        self.seconds.record(took);
+        self.seconds.record(duration);
     }
 }

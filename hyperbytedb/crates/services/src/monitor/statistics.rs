@@ -13,12 +13,12 @@ use storage::{Engine, EngineStatus};
 pub struct Counter(AtomicU64);
 
 impl Counter {
-    pub fn add(&self, more: u64) {
-        self.0.fetch_add(more, Ordering::Relaxed);
+    pub fn add(&self, amount: u64) {
+        self.0.fetch_add(amount, Ordering::Relaxed);
     }
 
     /// Decrements a gauge.
-    pub fn end(&self) {
+    pub fn decrement(&self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 
@@ -66,29 +66,29 @@ pub struct Statistics {
     pub continuous_lag_ns: Counter,
     /// Intervals that were skipped because they were too old.
     pub continuous_skipped: Counter,
-    pub udp: Udp,
-    pub subscriptions: Subscriptions,
+    pub udp: UdpStatistics,
+    pub subscriptions: SubscriptionStatistics,
 }
 
 /// Deliveries to subscribers.
 #[derive(Debug, Default)]
-pub struct Subscriptions {
+pub struct SubscriptionStatistics {
     pub points_written: Counter,
     pub points_lost: Counter,
     /// Failed requests.
     pub failures: Counter,
 }
 
-impl Subscriptions {
+impl SubscriptionStatistics {
     /// Counts points that will not be delivered.
-    pub fn lost(&self, points: u64) {
+    pub fn record_lost(&self, points: u64) {
         self.points_lost.add(points);
     }
 }
 
 /// Points received over UDP.
 #[derive(Debug, Default)]
-pub struct Udp {
+pub struct UdpStatistics {
     /// The address of the listener, if there is one.
     address: OnceLock<SocketAddr>,
     pub bytes_received: Counter,
@@ -104,16 +104,16 @@ pub struct Udp {
     pub points_dropped: Counter,
 }
 
-impl Udp {
+impl UdpStatistics {
     /// Records the address of the listener.
-    pub fn bound(&self, address: SocketAddr) {
+    pub fn set_address(&self, address: SocketAddr) {
         // A process has at most one UDP listener.
-        let _second = self.address.set(address);
+        let _already_set = self.address.set(address);
     }
 
-    fn group(&self) -> Option<Group> {
+    fn group(&self) -> Option<StatisticsGroup> {
         let address = self.address.get()?;
-        let mut group = Group::new(
+        let mut group = StatisticsGroup::new(
             "udp",
             vec![
                 ("batchesTx", self.batches_written.get()),
@@ -132,13 +132,13 @@ impl Udp {
 }
 
 /// A named group of values.
-pub struct Group {
+pub struct StatisticsGroup {
     pub name: &'static str,
     pub tags: Vec<(&'static str, String)>,
     pub values: Vec<(&'static str, u64)>,
 }
 
-impl Group {
+impl StatisticsGroup {
     fn new(name: &'static str, values: Vec<(&'static str, u64)>) -> Self {
         Self {
             name,
@@ -149,11 +149,11 @@ impl Group {
 
     /// The group as a table with one row.
     #[must_use]
-    pub fn chunk(&self) -> SeriesChunk {
+    pub fn to_chunk(&self) -> SeriesChunk {
         let columns: Vec<&str> = self.values.iter().map(|(name, _)| *name).collect();
         let mut rows = TableBuilder::new(self.name, &columns);
         for (key, value) in &self.tags {
-            rows = rows.tagged(key, value);
+            rows = rows.with_tag(key, value);
         }
         rows.push(self.values.iter().map(|(_, value)| count(*value)).collect());
         rows.finish()
@@ -163,129 +163,132 @@ impl Group {
 /// All groups, in InfluxDB's order: process, queries, databases, writes, subscriptions, continuous queries, groups
 /// specific to this engine, HTTP, UDP.
 #[must_use]
-pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<Group> {
-    let s = statistics;
-    let (executed, finished) = (s.queries_executed.get(), s.queries_finished.get());
+pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<StatisticsGroup> {
+    let stats = statistics;
+    let (executed, finished) = (stats.queries_executed.get(), stats.queries_finished.get());
     let mut groups = vec![
-        Group::new("runtime", vec![("Sys", resident_bytes())]),
-        Group::new(
+        StatisticsGroup::new("runtime", vec![("Sys", resident_bytes())]),
+        StatisticsGroup::new(
             "queryExecutor",
             vec![
                 ("queriesActive", executed.saturating_sub(finished)),
                 ("queriesExecuted", executed),
                 ("queriesFinished", finished),
-                ("queryDurationNs", s.query_duration.get()),
+                ("queryDurationNs", stats.query_duration.get()),
                 ("recoveredPanics", 0),
             ],
         ),
     ];
-    groups.extend(databases(engine));
-    let (points, dropped) = (s.points_written.get(), s.points_dropped.get());
-    groups.push(Group::new(
+    groups.extend(database_groups(engine));
+    let (points, dropped) = (stats.points_written.get(), stats.points_dropped.get());
+    groups.push(StatisticsGroup::new(
         "write",
         vec![
             ("pointReq", points + dropped),
             ("pointReqLocal", points + dropped),
-            ("req", s.write_requests.get() + s.prometheus_writes.get()),
-            ("subWriteDrop", s.subscriptions.points_lost.get()),
-            ("subWriteOk", s.subscriptions.points_written.get()),
+            (
+                "req",
+                stats.write_requests.get() + stats.prometheus_writes.get(),
+            ),
+            ("subWriteDrop", stats.subscriptions.points_lost.get()),
+            ("subWriteOk", stats.subscriptions.points_written.get()),
             ("writeDrop", dropped),
-            ("writeError", s.writes_failed.get()),
+            ("writeError", stats.writes_failed.get()),
             ("writeOk", points),
             ("writeTimeout", 0),
         ],
     ));
-    groups.push(Group::new(
+    groups.push(StatisticsGroup::new(
         "subscriber",
         vec![
             ("createFailures", 0),
-            ("pointsWritten", s.subscriptions.points_written.get()),
-            ("writeFailures", s.subscriptions.failures.get()),
+            ("pointsWritten", stats.subscriptions.points_written.get()),
+            ("writeFailures", stats.subscriptions.failures.get()),
         ],
     ));
-    groups.push(Group::new(
+    groups.push(StatisticsGroup::new(
         "cq",
         vec![
-            ("queryFail", s.continuous_failed.get()),
-            ("queryOk", s.continuous_succeeded.get()),
+            ("queryFail", stats.continuous_failed.get()),
+            ("queryOk", stats.continuous_succeeded.get()),
         ],
     ));
-    groups.extend(by_itself(&engine.status()));
-    groups.push(Group::new("httpd", http(s)));
-    groups.extend(s.udp.group());
+    groups.extend(background_groups(&engine.status()));
+    groups.push(StatisticsGroup::new("httpd", http_values(stats)));
+    groups.extend(stats.udp.group());
     groups
 }
 
 /// The groups of the engine's background work.
-fn by_itself(status: &EngineStatus) -> [Group; 3] {
-    let (work, held) = (status.work, status.contents.unwrap_or_default());
+fn background_groups(status: &EngineStatus) -> [StatisticsGroup; 3] {
+    let (work, contents) = (status.work, status.contents.unwrap_or_default());
     [
-        Group::new(
+        StatisticsGroup::new(
             "compaction",
             vec![
-                ("bytesRead", work.merge_bytes_read),
-                ("bytesWritten", work.merge_bytes_written),
-                ("errors", work.merges_failed),
-                ("filesMerged", work.files_merged),
+                ("bytesRead", work.compaction_bytes_read),
+                ("bytesWritten", work.compaction_bytes_written),
+                ("errors", work.compactions_failed),
+                ("filesMerged", work.files_compacted),
                 ("filesWaiting", work.debt_files),
-                ("rowsWritten", work.rows_merged),
-                ("running", status.merging as u64),
-                ("runs", work.merges),
+                ("rowsWritten", work.rows_compacted),
+                ("running", status.running_compactions as u64),
+                ("runs", work.compactions),
             ],
         ),
-        Group::new(
+        StatisticsGroup::new(
             "retention",
             vec![
                 ("bytesRemoved", work.bytes_expired),
-                ("clockDoubted", status.clock_doubted.into()),
+                ("clockDoubted", status.clock_suspect.into()),
                 ("filesRemoved", work.files_expired),
             ],
         ),
-        Group::new(
+        StatisticsGroup::new(
             "tombstones",
             vec![
-                ("bytesWaiting", held.tombstone_file_bytes),
-                ("deletes", held.tombstones),
-                ("filesWaiting", held.tombstone_files),
+                ("bytesWaiting", contents.tombstone_file_bytes),
+                ("deletes", contents.tombstones),
+                ("filesWaiting", contents.tombstone_files),
             ],
         ),
     ]
 }
 
-fn http(s: &Statistics) -> Vec<(&'static str, u64)> {
+fn http_values(stats: &Statistics) -> Vec<(&'static str, u64)> {
     vec![
-        ("authFail", s.authentication_failures.get()),
-        ("clientError", s.client_errors.get()),
-        ("pingReq", s.ping_requests.get()),
-        ("pointsWrittenDropped", s.points_dropped.get()),
-        ("pointsWrittenFail", s.writes_failed.get()),
-        ("pointsWrittenOK", s.points_written.get()),
-        ("promReadReq", s.prometheus_reads.get()),
-        ("promWriteReq", s.prometheus_writes.get()),
-        ("queryReq", s.query_requests.get()),
-        ("req", s.requests.get()),
-        ("reqActive", s.requests_active.get()),
-        ("serverError", s.server_errors.get()),
-        ("statusReq", s.status_requests.get()),
-        ("writeReq", s.write_requests.get()),
-        ("writeReqBytes", s.write_bytes.get()),
+        ("authFail", stats.authentication_failures.get()),
+        ("clientError", stats.client_errors.get()),
+        ("pingReq", stats.ping_requests.get()),
+        ("pointsWrittenDropped", stats.points_dropped.get()),
+        ("pointsWrittenFail", stats.writes_failed.get()),
+        ("pointsWrittenOK", stats.points_written.get()),
+        ("promReadReq", stats.prometheus_reads.get()),
+        ("promWriteReq", stats.prometheus_writes.get()),
+        ("queryReq", stats.query_requests.get()),
+        ("req", stats.requests.get()),
+        ("reqActive", stats.requests_active.get()),
+        ("serverError", stats.server_errors.get()),
+        ("statusReq", stats.status_requests.get()),
+        ("writeReq", stats.write_requests.get()),
+        ("writeReqBytes", stats.write_bytes.get()),
     ]
 }
 
-fn databases(engine: &Engine) -> Vec<Group> {
+fn database_groups(engine: &Engine) -> Vec<StatisticsGroup> {
     engine.with_schema(|schema| {
         let databases = schema.databases.keys().map(|name| {
             let tables = schema.tables(Some(name));
             let mut measurements = std::collections::BTreeSet::new();
             let mut series = 0;
             for table in &tables {
-                let held = table.series_count() as u64;
-                series += held;
-                if held > 0 {
+                let table_series = table.series_count() as u64;
+                series += table_series;
+                if table_series > 0 {
                     measurements.insert(table.name().measurement.clone());
                 }
             }
-            let mut group = Group::new(
+            let mut group = StatisticsGroup::new(
                 "database",
                 vec![
                     ("numMeasurements", measurements.len() as u64),
@@ -313,12 +316,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_is_a_table_with_one_row() {
+    fn group_converts_to_single_row() {
         let statistics = Statistics::default();
         statistics.queries_executed.add(3);
         statistics.queries_finished.add(2);
-        let group = Group::new("httpd", http(&statistics));
-        let chunk = group.chunk();
+        let group = StatisticsGroup::new("httpd", http_values(&statistics));
+        let chunk = group.to_chunk();
         assert_eq!((chunk.key.name.as_str(), chunk.rows()), ("httpd", 1));
         assert_eq!(chunk.columns.len(), chunk.values.len());
     }

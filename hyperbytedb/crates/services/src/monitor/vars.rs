@@ -9,7 +9,7 @@ use super::statistics::{Statistics, collect, resident_bytes};
 /// The whole document: `system`, `cmdline`, `memstats`, and each group of counters under its name, with the name of its
 /// database if it has one.
 #[must_use]
-pub fn vars(statistics: &Statistics, engine: &Engine, diagnostics: &Diagnostics) -> Value {
+pub fn debug_vars(statistics: &Statistics, engine: &Engine, diagnostics: &Diagnostics) -> Value {
     let mut document = Map::new();
     let now = chrono::Utc::now().to_rfc3339_opts(chrono::SecondsFormat::Nanos, true);
     document.insert(

@@ -23,7 +23,7 @@ const SAMPLES_MAX: usize = 50_000_000;
 ///
 /// # Errors
 /// When a matcher is invalid or a query fails.
-pub fn answer(
+pub fn execute_read(
     request: &ReadRequest,
     identity: &Identity,
     database: &str,
@@ -33,7 +33,7 @@ pub fn answer(
     let mut results = Vec::new();
     let mut samples = 0;
     for query in &request.queries {
-        let select = select_of(query, database, policy)?;
+        let select = build_select(query, database, policy)?;
         let mut timeseries: Vec<TimeSeries> = Vec::new();
         let mut last: Option<SeriesChunk> = None;
         service.select(&select, identity, database, &mut |chunk| {
@@ -45,7 +45,7 @@ pub fn answer(
             }
             if !last.as_ref().is_some_and(|last| chunk.continues(last)) {
                 timeseries.push(TimeSeries {
-                    labels: labels_of(&chunk),
+                    labels: chunk_labels(&chunk),
                     samples: Vec::new(),
                 });
             }
@@ -61,7 +61,7 @@ pub fn answer(
     Ok(ReadResponse { results })
 }
 
-fn labels_of(chunk: &SeriesChunk) -> Vec<Label> {
+fn chunk_labels(chunk: &SeriesChunk) -> Vec<Label> {
     let label = |name: &str, value: &str| Label {
         name: name.to_string(),
         value: value.to_string(),
@@ -92,67 +92,75 @@ fn add_samples(chunk: &SeriesChunk, samples: &mut Vec<Sample>) {
     }));
 }
 
-fn select_of(
+fn build_select(
     query: &Query,
     database: &str,
     policy: Option<&str>,
 ) -> Result<SelectStatement, PrometheusError> {
     let mut name = MeasurementName::Regex(".+".to_string());
     let mut conditions = vec![
-        time(BinaryOp::GtEq, query.start_timestamp_ms),
-        time(BinaryOp::LtEq, query.end_timestamp_ms),
+        time_condition(BinaryOp::GtEq, query.start_timestamp_ms),
+        time_condition(BinaryOp::LtEq, query.end_timestamp_ms),
     ];
     for matcher in &query.matchers {
         let kind = MatchType::of(matcher.kind).ok_or(PrometheusError::Matcher(matcher.kind))?;
         match (matcher.name.as_str(), kind) {
             (NAME_LABEL, MatchType::Equal) => name = MeasurementName::Name(matcher.value.clone()),
-            (NAME_LABEL, MatchType::Regex) => name = MeasurementName::Regex(whole(&matcher.value)),
-            _ => conditions.push(condition(matcher, kind)),
+            (NAME_LABEL, MatchType::Regex) => {
+                name = MeasurementName::Regex(anchor_pattern(&matcher.value))
+            }
+            _ => conditions.push(matcher_condition(matcher, kind)),
         }
     }
-    let all = conditions.into_iter().reduce(|lhs, rhs| Expr::Binary {
+    let combined = conditions.into_iter().reduce(|lhs, rhs| Expr::Binary {
         op: BinaryOp::And,
         lhs: Box::new(lhs),
         rhs: Box::new(rhs),
     });
     Ok(SelectStatement {
         fields: vec![Field {
-            expr: reference(VALUE_FIELD),
+            expr: var_ref(VALUE_FIELD),
             alias: None,
-            keeps_names: false,
+            keep_field_names: false,
         }],
         sources: vec![Source::Measurement(Measurement {
             database: Some(database.to_string()),
             retention_policy: policy.map(str::to_string),
             name,
         })],
-        condition: all,
+        condition: combined,
         dimensions: vec![Expr::Wildcard(WildcardKind::Any)],
         ..SelectStatement::default()
     })
 }
 
-fn reference(name: &str) -> Expr {
+fn var_ref(name: &str) -> Expr {
     Expr::VarRef {
         name: name.to_string(),
         cast: None,
     }
 }
 
-fn time(op: BinaryOp, milliseconds: i64) -> Expr {
+fn time_condition(op: BinaryOp, milliseconds: i64) -> Expr {
     Expr::Binary {
         op,
-        lhs: Box::new(reference("time")),
+        lhs: Box::new(var_ref("time")),
         rhs: Box::new(Expr::Integer(milliseconds.saturating_mul(1_000_000))),
     }
 }
 
-fn condition(matcher: &LabelMatcher, kind: MatchType) -> Expr {
+fn matcher_condition(matcher: &LabelMatcher, kind: MatchType) -> Expr {
     let (op, value) = match kind {
         MatchType::Equal => (BinaryOp::Eq, Expr::String(matcher.value.clone())),
         MatchType::NotEqual => (BinaryOp::NotEq, Expr::String(matcher.value.clone())),
-        MatchType::Regex => (BinaryOp::EqRegex, Expr::Regex(whole(&matcher.value))),
-        MatchType::NotRegex => (BinaryOp::NotEqRegex, Expr::Regex(whole(&matcher.value))),
+        MatchType::Regex => (
+            BinaryOp::EqRegex,
+            Expr::Regex(anchor_pattern(&matcher.value)),
+        ),
+        MatchType::NotRegex => (
+            BinaryOp::NotEqRegex,
+            Expr::Regex(anchor_pattern(&matcher.value)),
+        ),
     };
     Expr::Binary {
         op,
@@ -165,7 +173,7 @@ fn condition(matcher: &LabelMatcher, kind: MatchType) -> Expr {
 }
 
 /// Anchors a pattern, because Prometheus' regular expressions match whole values.
-fn whole(pattern: &str) -> String {
+fn anchor_pattern(pattern: &str) -> String {
     format!("^(?:{pattern})$")
 }
 
@@ -174,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn matchers_become_a_condition() {
+    fn matchers_translate_to_where_clause() {
         let matcher = |kind: i64, name: &str, value: &str| LabelMatcher {
             kind,
             name: name.to_string(),
@@ -189,7 +197,7 @@ mod tests {
                 matcher(3, "host", "b.*"),
             ],
         };
-        let select = select_of(&query, "db", Some("rp")).unwrap();
+        let select = build_select(&query, "db", Some("rp")).unwrap();
         assert_eq!(
             influxql::ast::Statement::Select(Box::new(select)).to_string(),
             "SELECT value FROM db.rp.up WHERE time >= 1000000 AND time <= 2000000 AND job::tag != 'a' AND host::tag !~ /^(?:b.*)$/ GROUP BY *"
@@ -199,7 +207,7 @@ mod tests {
             ..Query::default()
         };
         assert!(matches!(
-            select_of(&unknown, "db", None),
+            build_select(&unknown, "db", None),
             Err(PrometheusError::Matcher(9))
         ));
     }

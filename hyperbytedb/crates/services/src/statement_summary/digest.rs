@@ -7,12 +7,12 @@ use influxql::ast::Statement;
 /// The digest of a normalised text: 64-bit FNV-1a, which is the same in every version and on every machine. Printed as
 /// 16 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub struct Digest(pub u64);
+pub struct StatementDigest(pub u64);
 
-impl Digest {
+impl StatementDigest {
     /// The digest of a text.
     #[must_use]
-    pub fn of(text: &str) -> Self {
+    pub fn from_text(text: &str) -> Self {
         const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
         const PRIME: u64 = 0x0000_0100_0000_01b3;
         let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(PRIME);
@@ -21,13 +21,13 @@ impl Digest {
 
     /// The digest of a statement, and its normalised text.
     #[must_use]
-    pub fn of_statement(statement: &Statement) -> (Self, String) {
+    pub fn from_statement(statement: &Statement) -> (Self, String) {
         let text = influxql::normalise(statement);
-        (Self::of(&text), text)
+        (Self::from_text(&text), text)
     }
 }
 
-impl fmt::Display for Digest {
+impl fmt::Display for StatementDigest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}", self.0)
     }
@@ -39,10 +39,17 @@ mod tests {
 
     /// Dashboards and tickets refer to digests, so they must never change.
     #[test]
-    fn digests_are_those_of_every_version() {
-        assert_eq!(Digest::of("").to_string(), "cbf29ce484222325");
-        assert_eq!(Digest::of("a").to_string(), "af63dc4c8601ec8c");
-        let digest = |text| Digest::of_statement(&influxql::parse_statement(text).unwrap());
+    fn digests_are_stable_across_versions() {
+        assert_eq!(
+            StatementDigest::from_text("").to_string(),
+            "cbf29ce484222325"
+        );
+        assert_eq!(
+            StatementDigest::from_text("a").to_string(),
+            "af63dc4c8601ec8c"
+        );
+        let digest =
+            |text| StatementDigest::from_statement(&influxql::parse_statement(text).unwrap());
         let (first, text) = digest("SELECT mean(v) FROM cpu WHERE host = 'a' GROUP BY time(1m)");
         let (second, _) = digest("select mean(v) from cpu where host='b' group by time(5m)");
         assert_eq!(first, second);

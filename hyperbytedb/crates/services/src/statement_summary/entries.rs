@@ -6,21 +6,21 @@ use std::time::Duration;
 use lru::LruCache;
 use parking_lot::Mutex;
 
-use super::digest::Digest;
+use super::digest::StatementDigest;
 
 /// The maximum length of a statement's text in bytes.
 const TEXT_BYTES_MAX: usize = 2048;
 /// The maximum length of an error or a database name in bytes.
 const SHORT_BYTES_MAX: usize = 512;
 /// The number of shards, each with its own lock, so that statements do not wait for each other.
-const PARTS_MAX: usize = 16;
+const SHARDS_MAX: usize = 16;
 /// The minimum number of entries in a shard.
-const PART_ENTRIES_MIN: usize = 64;
+const SHARD_ENTRIES_MIN: usize = 64;
 
 /// The statistics of a normalised statement in one database.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Entry {
-    pub digest: Digest,
+pub struct SummaryEntry {
+    pub digest: StatementDigest,
     pub normalized_query: String,
     /// The first statement of this form, without passwords.
     pub sample_query: String,
@@ -43,31 +43,32 @@ pub struct Entry {
 
 /// The result of one execution.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Outcome<'a> {
-    pub took: Duration,
+pub struct ExecutionOutcome<'a> {
+    pub duration: Duration,
     pub rows: u64,
     pub bytes: u64,
     pub error: Option<&'a str>,
 }
 
 /// The digests of the statement and of its database.
-type Key = (Digest, Digest);
+type SummaryKey = (StatementDigest, StatementDigest);
 
 /// All entries of the process.
 #[derive(Debug)]
-pub struct Entries {
-    parts: Vec<Mutex<LruCache<Key, Entry>>>,
+pub struct SummaryEntries {
+    shards: Vec<Mutex<LruCache<SummaryKey, SummaryEntry>>>,
 }
 
-impl Entries {
+impl SummaryEntries {
     /// Creates a summary of at most `entries_max` entries.
     #[must_use]
     pub fn new(entries_max: usize) -> Self {
-        let parts = (entries_max / PART_ENTRIES_MIN).clamp(1, PARTS_MAX);
-        let room = NonZeroUsize::new(entries_max / parts).unwrap_or(NonZeroUsize::MIN);
+        let shard_count = (entries_max / SHARD_ENTRIES_MIN).clamp(1, SHARDS_MAX);
+        let shard_capacity =
+            NonZeroUsize::new(entries_max / shard_count).unwrap_or(NonZeroUsize::MIN);
         Self {
-            parts: (0..parts)
-                .map(|_| Mutex::new(LruCache::new(room)))
+            shards: (0..shard_count)
+                .map(|_| Mutex::new(LruCache::new(shard_capacity)))
                 .collect(),
         }
     }
@@ -75,21 +76,21 @@ impl Entries {
     /// Records an execution. For a new entry, `describe` returns the normalised text, the sample and the type.
     pub fn record(
         &self,
-        digest: Digest,
+        digest: StatementDigest,
         database: &str,
         now: i64,
-        outcome: Outcome<'_>,
+        outcome: ExecutionOutcome<'_>,
         describe: impl FnOnce() -> (String, String, &'static str),
     ) {
-        let key = (digest, Digest::of(database));
-        let mut part = self.part(digest).lock();
-        let entry = part.get_or_insert_mut(key, || {
+        let key = (digest, StatementDigest::from_text(database));
+        let mut shard = self.shard(digest).lock();
+        let entry = shard.get_or_insert_mut(key, || {
             let (text, sample, stmt_type) = describe();
-            Entry {
+            SummaryEntry {
                 digest,
-                normalized_query: cut(text, TEXT_BYTES_MAX),
-                sample_query: cut(sample, TEXT_BYTES_MAX),
-                db: cut(database.to_string(), SHORT_BYTES_MAX),
+                normalized_query: truncate_text(text, TEXT_BYTES_MAX),
+                sample_query: truncate_text(sample, TEXT_BYTES_MAX),
+                db: truncate_text(database.to_string(), SHORT_BYTES_MAX),
                 stmt_type,
                 exec_count: 0,
                 error_count: 0,
@@ -106,20 +107,23 @@ impl Entries {
         entry.add(now, outcome);
     }
 
-    fn part(&self, digest: Digest) -> &Mutex<LruCache<Key, Entry>> {
-        &self.parts[(digest.0 >> 32) as usize % self.parts.len()]
+    fn shard(&self, digest: StatementDigest) -> &Mutex<LruCache<SummaryKey, SummaryEntry>> {
+        &self.shards[(digest.0 >> 32) as usize % self.shards.len()]
     }
 
     /// The number of entries.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.parts.iter().map(|part| part.lock().len()).sum()
+        self.shards.iter().map(|shard| shard.lock().len()).sum()
     }
 
     /// The maximum number of entries.
     #[must_use]
-    pub fn len_max(&self) -> usize {
-        self.parts.iter().map(|part| part.lock().cap().get()).sum()
+    pub fn capacity(&self) -> usize {
+        self.shards
+            .iter()
+            .map(|shard| shard.lock().cap().get())
+            .sum()
     }
 
     #[must_use]
@@ -127,38 +131,38 @@ impl Entries {
         self.len() == 0
     }
 
-    /// Copies of all entries for which `wanted` returns true, in no particular order.
-    pub fn collect(&self, wanted: impl Fn(&Entry) -> bool) -> Vec<Entry> {
-        let mut found = Vec::new();
-        for part in &self.parts {
-            let part = part.lock();
-            let entries = part.iter().map(|(_, entry)| entry);
-            found.extend(entries.filter(|entry| wanted(entry)).cloned());
+    /// Copies of all entries for which `predicate` returns true, in no particular order.
+    pub fn collect(&self, predicate: impl Fn(&SummaryEntry) -> bool) -> Vec<SummaryEntry> {
+        let mut matching = Vec::new();
+        for shard in &self.shards {
+            let shard = shard.lock();
+            let entries = shard.iter().map(|(_, entry)| entry);
+            matching.extend(entries.filter(|entry| predicate(entry)).cloned());
         }
-        found
+        matching
     }
 
     /// Removes all entries.
     pub fn reset(&self) {
-        for part in &self.parts {
-            part.lock().clear();
+        for shard in &self.shards {
+            shard.lock().clear();
         }
     }
 }
 
-impl Entry {
-    fn add(&mut self, now: i64, outcome: Outcome<'_>) {
-        let took = u64::try_from(outcome.took.as_micros()).unwrap_or(u64::MAX);
+impl SummaryEntry {
+    fn add(&mut self, now: i64, outcome: ExecutionOutcome<'_>) {
+        let latency_us = u64::try_from(outcome.duration.as_micros()).unwrap_or(u64::MAX);
         self.exec_count += 1;
         self.rows_returned = self.rows_returned.saturating_add(outcome.rows);
         self.bytes_read = self.bytes_read.saturating_add(outcome.bytes);
-        self.sum_latency_us = self.sum_latency_us.saturating_add(took);
-        self.min_latency_us = self.min_latency_us.min(took);
-        self.max_latency_us = self.max_latency_us.max(took);
+        self.sum_latency_us = self.sum_latency_us.saturating_add(latency_us);
+        self.min_latency_us = self.min_latency_us.min(latency_us);
+        self.max_latency_us = self.max_latency_us.max(latency_us);
         self.last_seen = now;
         if let Some(error) = outcome.error {
             self.error_count += 1;
-            self.last_error = cut(influxql::redact_passwords(error), SHORT_BYTES_MAX);
+            self.last_error = truncate_text(influxql::redact_passwords(error), SHORT_BYTES_MAX);
         }
     }
 
@@ -170,7 +174,7 @@ impl Entry {
 }
 
 /// Truncates a text to at most `bytes_max` bytes at a character boundary, and frees spare capacity.
-fn cut(mut text: String, bytes_max: usize) -> String {
+fn truncate_text(mut text: String, bytes_max: usize) -> String {
     if text.len() > bytes_max {
         text.truncate(text.floor_char_boundary(bytes_max - '…'.len_utf8()));
         text.push('…');
@@ -186,23 +190,29 @@ mod tests {
 
     use super::*;
 
-    fn record(entries: &Entries, text: &str, database: &str, outcome: Outcome<'_>) {
+    fn record(entries: &SummaryEntries, text: &str, database: &str, outcome: ExecutionOutcome<'_>) {
         let describe = || (text.to_string(), text.to_string(), "select");
-        entries.record(Digest::of(text), database, 7, outcome, describe);
+        entries.record(
+            StatementDigest::from_text(text),
+            database,
+            7,
+            outcome,
+            describe,
+        );
     }
 
     #[test]
-    fn executions_of_one_shape_in_one_database_are_one_entry() {
-        let entries = Entries::new(100);
-        let took = |micros, error| Outcome {
-            took: Duration::from_micros(micros),
+    fn same_digest_and_database_share_one_entry() {
+        let entries = SummaryEntries::new(100);
+        let outcome = |micros, error| ExecutionOutcome {
+            duration: Duration::from_micros(micros),
             rows: 2,
             bytes: 10,
             error,
         };
-        record(&entries, "a", "x", took(10, None));
-        record(&entries, "a", "x", took(30, Some("WITH PASSWORD 'p'")));
-        record(&entries, "a", "y", took(1, None));
+        record(&entries, "a", "x", outcome(10, None));
+        record(&entries, "a", "x", outcome(30, Some("WITH PASSWORD 'p'")));
+        record(&entries, "a", "y", outcome(1, None));
         assert_eq!(entries.len(), 2);
         let entry = &entries.collect(|entry| entry.db == "x")[0];
         assert_eq!((entry.exec_count, entry.error_count), (2, 1));
@@ -215,40 +225,49 @@ mod tests {
     }
 
     #[test]
-    fn there_is_never_more_than_there_is_room_for() {
-        for room in [1, 10, 1000] {
-            let entries = Entries::new(room);
+    fn entry_count_never_exceeds_capacity() {
+        for capacity in [1, 10, 1000] {
+            let entries = SummaryEntries::new(capacity);
             for number in 0..20_000 {
-                record(&entries, &number.to_string(), "", Outcome::default());
-                assert!(number % 1000 != 0 || entries.len() <= room);
+                record(
+                    &entries,
+                    &number.to_string(),
+                    "",
+                    ExecutionOutcome::default(),
+                );
+                assert!(number % 1000 != 0 || entries.len() <= capacity);
             }
-            assert!(entries.len() <= room);
-            assert!(entries.len() >= room / 2, "{} of {room}", entries.len());
+            assert!(entries.len() <= capacity);
+            assert!(
+                entries.len() >= capacity / 2,
+                "{} of {capacity}",
+                entries.len()
+            );
         }
     }
 
     #[test]
-    fn the_one_used_longest_ago_goes() {
-        let entries = Entries::new(2);
+    fn least_recently_used_entry_is_evicted() {
+        let entries = SummaryEntries::new(2);
         for text in ["a", "b", "a", "c"] {
-            record(&entries, text, "", Outcome::default());
+            record(&entries, text, "", ExecutionOutcome::default());
         }
-        let mut left: Vec<String> = entries
+        let mut remaining: Vec<String> = entries
             .collect(|_| true)
             .into_iter()
             .map(|entry| entry.normalized_query)
             .collect();
-        left.sort();
-        assert_eq!(left, ["a", "c"]);
+        remaining.sort();
+        assert_eq!(remaining, ["a", "c"]);
     }
 
     #[test]
-    fn texts_are_cut() {
-        let entries = Entries::new(1);
+    fn long_texts_are_truncated() {
+        let entries = SummaryEntries::new(1);
         let long = "é".repeat(5000);
-        let outcome = Outcome {
+        let outcome = ExecutionOutcome {
             error: Some(&long),
-            ..Outcome::default()
+            ..ExecutionOutcome::default()
         };
         record(&entries, &long, &long, outcome);
         let entry = &entries.collect(|_| true)[0];
@@ -259,20 +278,23 @@ mod tests {
 
     /// Recording a parsed statement takes well under 2 µs. The limit here leaves room for a busy machine.
     #[test]
-    fn a_statement_costs_little() {
+    fn recording_statement_is_cheap() {
         let text = "SELECT mean(usage_idle), max(usage_user) FROM cpu WHERE host = 'a' AND time > now() - 1h GROUP BY time(1m), host fill(none)";
         let statement = influxql::parse_statement(text).unwrap();
-        let entries = Entries::new(1000);
+        let entries = SummaryEntries::new(1000);
         let rounds = 20_000;
         let started = Instant::now();
         for _ in 0..rounds {
-            let (digest, text) = Digest::of_statement(black_box(&statement));
+            let (digest, text) = StatementDigest::from_statement(black_box(&statement));
             let describe = || (text, statement.to_string(), "select");
-            entries.record(digest, "telegraf", 7, Outcome::default(), describe);
+            entries.record(digest, "telegraf", 7, ExecutionOutcome::default(), describe);
         }
-        let each = started.elapsed() / rounds;
-        eprintln!("statement summary: {each:?} a statement");
-        assert!(each < Duration::from_micros(20), "{each:?}");
+        let per_statement = started.elapsed() / rounds;
+        eprintln!("statement summary: {per_statement:?} a statement");
+        assert!(
+            per_statement < Duration::from_micros(20),
+            "{per_statement:?}"
+        );
         assert_eq!(entries.len(), 1);
     }
 }

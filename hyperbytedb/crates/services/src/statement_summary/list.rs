@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 
 use serde_json::{Value, json};
 
-use super::entries::{Entries, Entry};
+use super::entries::{SummaryEntries, SummaryEntry};
 
 /// The sort key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Sort {
+pub enum SortKey {
     #[default]
     TotalLatency,
     AverageLatency,
@@ -24,43 +24,43 @@ pub enum Sort {
 #[error(
     "unknown sort_by {0:?}: use latency_total, latency_avg, latency_max, count, errors, rows or bytes"
 )]
-pub struct UnknownSort(String);
+pub struct UnknownSortKey(String);
 
-impl Sort {
+impl SortKey {
     /// Parses `sort_by`.
     ///
     /// # Errors
     /// When the value is unknown.
-    pub fn parse(text: &str) -> Result<Self, UnknownSort> {
+    pub fn parse(text: &str) -> Result<Self, UnknownSortKey> {
         Ok(match text {
-            "" | "latency_total" | "total_latency" | "sum_latency" => Sort::TotalLatency,
-            "latency_avg" | "avg_latency" => Sort::AverageLatency,
-            "latency_max" | "max_latency" => Sort::MaxLatency,
-            "count" | "exec_count" => Sort::Count,
-            "errors" | "error_count" => Sort::Errors,
-            "rows" | "rows_returned" => Sort::Rows,
-            "bytes" | "bytes_read" => Sort::Bytes,
-            other => return Err(UnknownSort(other.chars().take(64).collect())),
+            "" | "latency_total" | "total_latency" | "sum_latency" => SortKey::TotalLatency,
+            "latency_avg" | "avg_latency" => SortKey::AverageLatency,
+            "latency_max" | "max_latency" => SortKey::MaxLatency,
+            "count" | "exec_count" => SortKey::Count,
+            "errors" | "error_count" => SortKey::Errors,
+            "rows" | "rows_returned" => SortKey::Rows,
+            "bytes" | "bytes_read" => SortKey::Bytes,
+            other => return Err(UnknownSortKey(other.chars().take(64).collect())),
         })
     }
 
-    fn value(self, entry: &Entry) -> u64 {
+    fn value(self, entry: &SummaryEntry) -> u64 {
         match self {
-            Sort::TotalLatency => entry.sum_latency_us,
-            Sort::AverageLatency => entry.avg_latency_us(),
-            Sort::MaxLatency => entry.max_latency_us,
-            Sort::Count => entry.exec_count,
-            Sort::Errors => entry.error_count,
-            Sort::Rows => entry.rows_returned,
-            Sort::Bytes => entry.bytes_read,
+            SortKey::TotalLatency => entry.sum_latency_us,
+            SortKey::AverageLatency => entry.avg_latency_us(),
+            SortKey::MaxLatency => entry.max_latency_us,
+            SortKey::Count => entry.exec_count,
+            SortKey::Errors => entry.error_count,
+            SortKey::Rows => entry.rows_returned,
+            SortKey::Bytes => entry.bytes_read,
         }
     }
 }
 
 /// The parameters of a request.
 #[derive(Debug, Clone)]
-pub struct Listing<'a> {
-    pub sort: Sort,
+pub struct SummaryRequest<'a> {
+    pub sort: SortKey,
     /// Sort in ascending order.
     pub ascending: bool,
     pub limit: usize,
@@ -70,10 +70,10 @@ pub struct Listing<'a> {
     pub stmt_type: Option<&'a str>,
 }
 
-impl Default for Listing<'_> {
+impl Default for SummaryRequest<'_> {
     fn default() -> Self {
         Self {
-            sort: Sort::default(),
+            sort: SortKey::default(),
             ascending: false,
             limit: 100,
             database: None,
@@ -82,27 +82,27 @@ impl Default for Listing<'_> {
     }
 }
 
-impl Listing<'_> {
+impl SummaryRequest<'_> {
     /// The JSON document: `{"statements": […]}`, with an empty list if the summary is off.
     #[must_use]
-    pub fn of(&self, entries: Option<&Entries>) -> Value {
-        let wanted = |entry: &Entry| {
+    pub fn to_json(&self, entries: Option<&SummaryEntries>) -> Value {
+        let is_selected = |entry: &SummaryEntry| {
             self.database.is_none_or(|database| entry.db == database)
                 && self.stmt_type.is_none_or(|kind| entry.stmt_type == kind)
         };
-        let mut found = entries.map_or_else(Vec::new, |entries| entries.collect(wanted));
+        let mut selected = entries.map_or_else(Vec::new, |entries| entries.collect(is_selected));
         // Ties have a fixed order, so that the same state always produces the same list.
         if self.ascending {
-            found.sort_by_cached_key(|entry| (self.sort.value(entry), entry.digest.0));
+            selected.sort_by_cached_key(|entry| (self.sort.value(entry), entry.digest.0));
         } else {
-            found.sort_by_cached_key(|entry| (Reverse(self.sort.value(entry)), entry.digest.0));
+            selected.sort_by_cached_key(|entry| (Reverse(self.sort.value(entry)), entry.digest.0));
         }
-        found.truncate(self.limit);
-        json!({ "statements": found.iter().map(shown).collect::<Vec<_>>() })
+        selected.truncate(self.limit);
+        json!({ "statements": selected.iter().map(entry_to_json).collect::<Vec<_>>() })
     }
 }
 
-fn shown(entry: &Entry) -> Value {
+fn entry_to_json(entry: &SummaryEntry) -> Value {
     json!({
         "digest": entry.digest.to_string(),
         "normalized_query": entry.normalized_query,
@@ -127,21 +127,27 @@ fn shown(entry: &Entry) -> Value {
 mod tests {
     use std::time::Duration;
 
-    use super::super::{Digest, Outcome};
+    use super::super::{ExecutionOutcome, StatementDigest};
     use super::*;
 
-    fn listed(listing: &Listing<'_>) -> Vec<String> {
-        let entries = Entries::new(10);
+    fn list_queries(listing: &SummaryRequest<'_>) -> Vec<String> {
+        let entries = SummaryEntries::new(10);
         for (text, database, micros) in [("a", "x", 5), ("b", "x", 9), ("c", "y", 7), ("a", "x", 5)]
         {
-            let outcome = Outcome {
-                took: Duration::from_micros(micros),
-                ..Outcome::default()
+            let outcome = ExecutionOutcome {
+                duration: Duration::from_micros(micros),
+                ..ExecutionOutcome::default()
             };
             let describe = || (text.to_string(), text.to_string(), "select");
-            entries.record(Digest::of(text), database, 0, outcome, describe);
+            entries.record(
+                StatementDigest::from_text(text),
+                database,
+                0,
+                outcome,
+                describe,
+            );
         }
-        let document = listing.of(Some(&entries));
+        let document = listing.to_json(Some(&entries));
         let list = document["statements"].as_array().unwrap();
         let text = |entry: &Value| entry["normalized_query"].as_str().unwrap().to_string();
         list.iter().map(text).collect()
@@ -149,34 +155,37 @@ mod tests {
 
     #[test]
     fn entries_are_sorted_filtered_and_limited() {
-        assert_eq!(listed(&Listing::default()), ["a", "b", "c"]);
-        let by = |sort| Listing {
-            sort: Sort::parse(sort).unwrap(),
-            ..Listing::default()
+        assert_eq!(list_queries(&SummaryRequest::default()), ["a", "b", "c"]);
+        let sorted_by = |sort| SummaryRequest {
+            sort: SortKey::parse(sort).unwrap(),
+            ..SummaryRequest::default()
         };
-        assert_eq!(listed(&by("avg_latency")), ["b", "c", "a"]);
-        assert_eq!(listed(&by("exec_count"))[0], "a");
-        let upwards = Listing {
+        assert_eq!(list_queries(&sorted_by("avg_latency")), ["b", "c", "a"]);
+        assert_eq!(list_queries(&sorted_by("exec_count"))[0], "a");
+        let ascending = SummaryRequest {
             ascending: true,
             limit: 1,
-            ..by("latency_max")
+            ..sorted_by("latency_max")
         };
-        assert_eq!(listed(&upwards), ["a"]);
-        let of_y = Listing {
+        assert_eq!(list_queries(&ascending), ["a"]);
+        let database_filter = SummaryRequest {
             database: Some("y"),
-            ..Listing::default()
+            ..SummaryRequest::default()
         };
-        assert_eq!(listed(&of_y), ["c"]);
-        let of_kind = Listing {
+        assert_eq!(list_queries(&database_filter), ["c"]);
+        let type_filter = SummaryRequest {
             stmt_type: Some("delete"),
-            ..Listing::default()
+            ..SummaryRequest::default()
         };
-        assert!(listed(&of_kind).is_empty());
-        assert!(Sort::parse("name").is_err());
+        assert!(list_queries(&type_filter).is_empty());
+        assert!(SortKey::parse("name").is_err());
     }
 
     #[test]
-    fn without_a_summary_the_list_is_empty() {
-        assert_eq!(Listing::default().of(None), json!({ "statements": [] }));
+    fn disabled_summary_lists_nothing() {
+        assert_eq!(
+            SummaryRequest::default().to_json(None),
+            json!({ "statements": [] })
+        );
     }
 }

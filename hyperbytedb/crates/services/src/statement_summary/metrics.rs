@@ -2,7 +2,7 @@
 
 use metrics::{Counter, Histogram, counter, histogram};
 
-use super::entries::Outcome;
+use super::entries::ExecutionOutcome;
 
 pub const QUERIES: &str = "hyperbytedb_query_statements_total";
 pub const QUERY_ERRORS: &str = "hyperbytedb_query_errors_total";
@@ -12,15 +12,15 @@ pub const QUERY_BYTES: &str = "hyperbytedb_query_bytes_read_total";
 
 /// The metrics of one kind of statement.
 #[derive(Debug)]
-pub(super) struct Executions {
+pub(super) struct StatementMetrics {
     statements: Counter,
     seconds: Histogram,
     rows: Counter,
     bytes: Counter,
 }
 
-impl Executions {
-    pub(super) fn find(kind: &'static str) -> Self {
+impl StatementMetrics {
+    pub(super) fn register(kind: &'static str) -> Self {
         Self {
             statements: counter!(QUERIES, "statement" => kind),
             seconds: histogram!(QUERY_SECONDS, "statement" => kind),
@@ -30,9 +30,9 @@ impl Executions {
     }
 
     /// Records an executed statement.
-    pub(super) fn add(&self, outcome: &Outcome<'_>) {
+    pub(super) fn add(&self, outcome: &ExecutionOutcome<'_>) {
         self.statements.increment(1);
-        self.seconds.record(outcome.took);
+        self.seconds.record(outcome.duration);
         self.rows.increment(outcome.rows);
         self.bytes.increment(outcome.bytes);
     }

@@ -21,12 +21,12 @@ pub struct Admission {
 
 /// A permit to execute. It is released while the request waits for its client.
 #[derive(Debug)]
-pub struct Permit {
+pub struct QueryPermit {
     admission: Admission,
     permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Permit {
+impl QueryPermit {
     /// Releases the permit for now.
     pub fn pause(&mut self) {
         self.permit = None;
@@ -36,7 +36,7 @@ impl Permit {
     pub async fn resume(&mut self) {
         if self.permit.is_none() {
             self.admission.waiting.fetch_add(1, Ordering::Relaxed);
-            let _waiting = Waiting(&self.admission.waiting);
+            let _waiting = WaitingGuard(&self.admission.waiting);
             // The semaphore is never closed.
             self.permit = self.admission.permits.clone().acquire_owned().await.ok();
         }
@@ -44,9 +44,9 @@ impl Permit {
 }
 
 /// Counts a waiting request.
-struct Waiting<'a>(&'a AtomicUsize);
+struct WaitingGuard<'a>(&'a AtomicUsize);
 
-impl Drop for Waiting<'_> {
+impl Drop for WaitingGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -69,8 +69,8 @@ impl Admission {
     ///
     /// # Errors
     /// When the wait takes too long.
-    pub async fn admit(&self) -> Result<Permit, QueryError> {
-        Ok(Permit {
+    pub async fn admit(&self) -> Result<QueryPermit, QueryError> {
+        Ok(QueryPermit {
             permit: Some(self.permit().await?),
             admission: self.clone(),
         })
@@ -81,7 +81,7 @@ impl Admission {
             return Ok(permit);
         }
         self.waiting.fetch_add(1, Ordering::Relaxed);
-        let _waiting = Waiting(&self.waiting);
+        let _waiting = WaitingGuard(&self.waiting);
         let permit = self.permits.clone().acquire_owned();
         let permit = match self.timeout {
             Some(limit) => tokio::time::timeout(limit, permit)
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_waits_is_counted_until_it_is_admitted_or_its_time_is_over() {
+    async fn waiting_request_is_counted_until_timeout() {
         let admission = Admission::new(1, Some(Duration::from_millis(1)));
         let load = |running, waiting| QueryLoad {
             running,
@@ -117,8 +117,9 @@ mod tests {
         };
         let first = admission.admit().await.unwrap();
         assert_eq!(admission.load(), load(1, 0));
-        let (second, seen) = tokio::join!(admission.admit(), async { admission.load() });
-        assert_eq!(seen, load(1, 1));
+        let (second, load_while_waiting) =
+            tokio::join!(admission.admit(), async { admission.load() });
+        assert_eq!(load_while_waiting, load(1, 1));
         assert_eq!(second.unwrap_err(), QueryError::Timeout);
         drop(first);
         assert_eq!(admission.load(), load(0, 0));

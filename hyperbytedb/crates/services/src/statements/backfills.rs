@@ -10,10 +10,10 @@ use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count, text};
-use replication::Changes;
-use storage::{Backfill, BackfillRange, BackfillState, BackfillStep, Change, Engine, Schema};
+use replication::SchemaChanger;
+use storage::{Backfill, BackfillRange, BackfillState, BackfillStep, Engine, Schema, SchemaChange};
 
-use super::continuous_queries::visible;
+use super::continuous_queries::visible_queries;
 
 /// Starts the backfill of an existing continuous query.
 ///
@@ -25,14 +25,14 @@ pub fn start(
     condition: Option<&Expr>,
     identity: &Identity,
     now: i64,
-    changes: &Changes,
+    changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
     let create = authorized_query((database, name), identity, changes)?;
     let step = BackfillStep::Start {
-        range: range(&create, condition, now)?,
-        only_first: false,
+        range: time_range(&create, condition, now)?,
+        if_never_run: false,
     };
-    change(database, name, step, changes)
+    apply_step(database, name, step, changes)
 }
 
 /// Cancels the backfill of a continuous query.
@@ -42,10 +42,10 @@ pub fn start(
 pub fn kill(
     (database, name): (&str, &str),
     identity: &Identity,
-    changes: &Changes,
+    changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
     authorized_query((database, name), identity, changes)?;
-    change(database, name, BackfillStep::Cancel, changes)
+    apply_step(database, name, BackfillStep::Cancel, changes)
 }
 
 /// A stored query that the user could execute as a `SELECT … INTO`. A backfill runs with the privileges of the query's
@@ -56,13 +56,13 @@ pub fn kill(
 pub fn authorized_query(
     (database, name): (&str, &str),
     identity: &Identity,
-    changes: &Changes,
+    changes: &SchemaChanger,
 ) -> Result<CreateContinuousQuery, QueryError> {
     if !identity.is_admin() {
         // Another node may have replaced the query.
         changes.catch_up()?;
     }
-    let stored = changes.look(|schema| {
+    let stored = changes.resolve(|schema| {
         let mut queries = schema.database(database)?.continuous_queries.iter();
         let query = queries.find(|query| query.name == name);
         query
@@ -91,33 +91,33 @@ pub fn authorized_query(
 /// The latest backfill of each query that has one, by database and query name.
 #[must_use]
 pub fn by_query(schema: &Schema) -> HashMap<(&str, &str), &Backfill> {
-    let all = schema.databases.values().flat_map(|database| {
+    let entries = schema.databases.values().flat_map(|database| {
         let backfills = database.backfills.iter();
         backfills.map(|backfill| ((database.name.as_str(), backfill.query.as_str()), backfill))
     });
-    all.collect()
+    entries.collect()
 }
 
 /// The times that a backfill of a query computes.
 ///
 /// # Errors
 /// When the query never runs, or the condition is not on time alone.
-pub fn range(
+pub fn time_range(
     create: &CreateContinuousQuery,
     condition: Option<&Expr>,
     now: i64,
 ) -> Result<BackfillRange, QueryError> {
-    if !create.computes_intervals() {
+    if !create.aggregates_by_time() {
         return Err(QueryError::Invalid(format!(
             "continuous query {} has no aggregate over GROUP BY time(…): there is nothing to backfill",
             create.name
         )));
     }
-    let (rest, times) = split_condition(condition, now, create.select.zone())
+    let (other_condition, times) = split_condition(condition, now, create.select.zone())
         .map_err(|error| QueryError::Invalid(error.to_string()))?;
-    if let Some(rest) = rest {
+    if let Some(other_condition) = other_condition {
         return Err(QueryError::Invalid(format!(
-            "BACKFILL accepts only conditions on time, such as time >= now() - 30d, not {rest}"
+            "BACKFILL accepts only conditions on time, such as time >= now() - 30d, not {other_condition}"
         )));
     }
     let to_ns = match times.has_max {
@@ -139,13 +139,13 @@ pub fn range(
 ///
 /// # Errors
 /// When the schema refuses it, or the cluster cannot agree on it now.
-pub fn change(
+pub fn apply_step(
     database: &str,
     query: &str,
     step: BackfillStep,
-    changes: &Changes,
+    changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
-    Ok(changes.make(&Change::Backfill {
+    Ok(changes.apply(&SchemaChange::Backfill {
         database: database.to_string(),
         query: query.to_string(),
         step,
@@ -169,11 +169,12 @@ pub fn show(engine: &Engine, identity: &Identity) -> Vec<SeriesChunk> {
         engine.with_schema(|schema| schema.databases.values().cloned().collect());
     let tables = databases.iter().filter_map(|database| {
         let mut rows = TableBuilder::new(&database.name, &COLUMNS);
-        let seen: HashSet<&str> = visible(database, identity)
+        let visible_names: HashSet<&str> = visible_queries(database, identity)
             .map(|query| query.name.as_str())
             .collect();
         let backfills = database.backfills.iter();
-        for backfill in backfills.filter(|backfill| seen.contains(backfill.query.as_str())) {
+        for backfill in backfills.filter(|backfill| visible_names.contains(backfill.query.as_str()))
+        {
             let progress = &backfill.progress;
             let time = |time: Option<i64>| time.map_or(Value::Null, |time| text(rfc3339(time)));
             rows.push(vec![
@@ -198,7 +199,7 @@ pub fn state(backfill: &Backfill) -> &'static str {
     match (backfill.progress.state, backfill.progress.times) {
         (BackfillState::Running, None) => "waiting",
         (BackfillState::Running, Some(_)) => "running",
-        (BackfillState::Finished, _) if backfill.progress.refused.is_some() => "incomplete",
+        (BackfillState::Finished, _) if backfill.progress.rejection.is_some() => "incomplete",
         (BackfillState::Finished, _) => "finished",
         (BackfillState::Cancelled, _) => "cancelled",
         (BackfillState::Failed, _) => "failed",
@@ -209,7 +210,7 @@ pub fn state(backfill: &Backfill) -> &'static str {
 #[must_use]
 pub fn error(backfill: &Backfill) -> Option<&str> {
     let progress = &backfill.progress;
-    let error = progress.error.as_ref().or(progress.refused.as_ref());
+    let error = progress.error.as_ref().or(progress.rejection.as_ref());
     error.map(String::as_str)
 }
 
@@ -223,8 +224,8 @@ pub fn percent(backfill: &Backfill) -> u64 {
     let Some((from, to)) = progress.times else {
         return 0;
     };
-    let (done, all) = (progress.done_ns.abs_diff(from), to.abs_diff(from).max(1));
-    u64::try_from(u128::from(done) * 100 / u128::from(all)).unwrap_or(100)
+    let (done, total) = (progress.done_ns.abs_diff(from), to.abs_diff(from).max(1));
+    u64::try_from(u128::from(done) * 100 / u128::from(total)).unwrap_or(100)
 }
 
 #[cfg(test)]
@@ -235,7 +236,7 @@ mod tests {
 
     const NOW: i64 = 1_000;
 
-    fn asked(condition: &str, select: &str) -> Result<BackfillRange, String> {
+    fn parse_range(condition: &str, select: &str) -> Result<BackfillRange, String> {
         let text = format!(
             "CREATE CONTINUOUS QUERY c ON db BACKFILL {condition} BEGIN SELECT {select} INTO o FROM m GROUP BY time(1m) END"
         );
@@ -243,29 +244,29 @@ mod tests {
             panic!("{text}");
         };
         let condition = create.backfill.as_ref().unwrap().condition.as_ref();
-        range(&create, condition, NOW).map_err(|error| error.to_string())
+        time_range(&create, condition, NOW).map_err(|error| error.to_string())
     }
 
     #[test]
-    fn conditions_become_times_of_the_past() {
+    fn conditions_translate_to_past_time_ranges() {
         let times = |from_ns, to_ns| Ok(BackfillRange { from_ns, to_ns });
-        assert_eq!(asked("", "mean(v)"), times(None, NOW));
-        let both = asked("WHERE time >= 5 AND time < 9", "mean(v)");
-        assert_eq!(both, times(Some(5), 9));
-        let future = asked("WHERE time > now() - 100u AND time < now() + 1d", "mean(v)");
+        assert_eq!(parse_range("", "mean(v)"), times(None, NOW));
+        let bounded = parse_range("WHERE time >= 5 AND time < 9", "mean(v)");
+        assert_eq!(bounded, times(Some(5), 9));
+        let future = parse_range("WHERE time > now() - 100u AND time < now() + 1d", "mean(v)");
         assert_eq!(future, times(Some(NOW - 99_999), NOW));
-        for (condition, select, told) in [
+        for (condition, select, expected) in [
             ("WHERE host = 'a'", "mean(v)", "only conditions on time"),
             ("WHERE time > now()", "mean(v)", "entirely in the future"),
             ("", "v", "nothing to backfill"),
         ] {
-            let error = asked(condition, select).unwrap_err();
-            assert!(error.contains(told), "{error}");
+            let error = parse_range(condition, select).unwrap_err();
+            assert!(error.contains(expected), "{error}");
         }
     }
 
     #[test]
-    fn progress_is_told_in_percent() {
+    fn progress_is_reported_in_percent() {
         let mut backfill = Backfill {
             query: "c".into(),
             created: Version::ZERO,

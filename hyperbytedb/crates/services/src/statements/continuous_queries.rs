@@ -1,20 +1,20 @@
 //! `CREATE`, `DROP` and `SHOW CONTINUOUS QUERIES`; the crate `continuous-queries` runs them.
 
-use auth::{Identity, may_see};
+use auth::{Identity, may_see_query};
 use influxql::ast::{CreateContinuousQuery, Statement};
 use influxql::parse_query;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text};
-use replication::Changes;
-use storage::{BackfillStep, Change, ContinuousQuery, Database, Engine, Schema, Version};
+use replication::SchemaChanger;
+use storage::{BackfillStep, ContinuousQuery, Database, Engine, Schema, SchemaChange, Version};
 
 use super::backfills;
-use super::names::{check_policies, check_target, complete_names};
+use super::names::{check_policies, check_target, qualify_names};
 
 /// The maximum number of continuous queries in all databases together: as many as the nodes of a cluster can tell each
 /// other about.
-const QUERIES_MAX: usize = proto::limits::LAST_RUNS_MAX;
+const QUERIES_MAX: usize = proto::limits::MAX_LAST_RUNS;
 
 /// Stores a continuous query with fully qualified names, and starts its backfill if it has that clause. It runs with the
 /// privileges of its owner.
@@ -26,18 +26,22 @@ pub fn create(
     create: &CreateContinuousQuery,
     identity: &Identity,
     now: i64,
-    changes: &Changes,
+    changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
     let backfill = match &create.backfill {
-        Some(clause) => Some(backfills::range(create, clause.condition.as_ref(), now)?),
+        Some(clause) => Some(backfills::time_range(
+            create,
+            clause.condition.as_ref(),
+            now,
+        )?),
         None => None,
     };
     let database = create.database.clone();
-    let create = changes.look(|schema| {
+    let create = changes.resolve(|schema| {
         check_count(schema, &database, &create.name)?;
         check_owner_exists(schema, &database, &create.name, identity)?;
         let mut create = create.clone();
-        complete_names(&mut create.select, &database, None, schema)?;
+        qualify_names(&mut create.select, &database, None, schema)?;
         check_policies(&mut create.select, schema)?;
         check_target(&mut create.select, schema, now)?;
         // Not stored, so that recreating the query from its text does not repeat the backfill.
@@ -54,7 +58,7 @@ pub fn create(
         owner,
         created,
     };
-    changes.make(&Change::CreateContinuousQuery {
+    changes.apply(&SchemaChange::CreateContinuousQuery {
         database: database.clone(),
         query,
     })?;
@@ -66,9 +70,9 @@ pub fn create(
     // The same statement again changes nothing.
     let step = BackfillStep::Start {
         range,
-        only_first: true,
+        if_never_run: true,
     };
-    backfills::change(&database, &name, step, changes)
+    backfills::apply_step(&database, &name, step, changes)
 }
 
 /// Recreating an identical query is a no-op, so a query whose owner was dropped would keep failing.
@@ -115,13 +119,13 @@ pub fn show(engine: &Engine, identity: &Identity) -> Vec<SeriesChunk> {
     let databases: Vec<Database> = engine.with_schema(|schema| {
         let databases = schema.databases.values();
         databases
-            .filter(|database| identity.reads(&database.name))
+            .filter(|database| identity.can_read(&database.name))
             .cloned()
             .collect()
     });
     let tables = databases.iter().map(|database| {
         let mut rows = TableBuilder::new(&database.name, &["name", "query"]);
-        for query in visible(database, identity) {
+        for query in visible_queries(database, identity) {
             rows.push(vec![text(&query.name), text(&query.text)]);
         }
         rows.finish()
@@ -130,17 +134,17 @@ pub fn show(engine: &Engine, identity: &Identity) -> Vec<SeriesChunk> {
 }
 
 /// The continuous queries of a database whose text a user may see.
-pub fn visible<'a>(
+pub fn visible_queries<'a>(
     database: &'a Database,
     identity: &'a Identity,
 ) -> impl Iterator<Item = &'a ContinuousQuery> {
     let may_see = move |query: &&ContinuousQuery| {
         identity.is_admin()
             || parse_query(&query.text)
-                .is_ok_and(|parsed| may_see(identity, &parsed, &database.name))
+                .is_ok_and(|parsed| may_see_query(identity, &parsed, &database.name))
     };
     let queries = database.continuous_queries.iter();
-    queries.filter(move |query| identity.reads(&database.name) && may_see(query))
+    queries.filter(move |query| identity.can_read(&database.name) && may_see(query))
 }
 
 #[cfg(test)]
@@ -148,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_query_beyond_the_limit_is_refused() {
+    fn query_beyond_limit_is_rejected() {
         let query = |number: usize| ContinuousQuery {
             name: format!("q{number}"),
             text: String::new(),

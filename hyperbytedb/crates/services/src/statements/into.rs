@@ -17,10 +17,10 @@ use query::output::{SeriesChunk, SeriesKey, StatementOutput};
 use tokio::runtime::Handle;
 
 use super::service::QueryService;
-use crate::write::{Destination, WriteError};
+use crate::write::{WriteDestination, WriteError};
 
 /// The number of points per write, as in InfluxDB. Larger batches help because each write waits for the disk.
-const POINTS_AT_ONCE: usize = 10_000;
+const BATCH_POINTS: usize = 10_000;
 
 /// Executes a `SELECT … INTO` and returns the number of points written. Columns become fields of the same type. The
 /// tags of the result, and those named in `top()` and `bottom()`, become tags. Nulls are not written.
@@ -35,27 +35,27 @@ pub fn store(
     context: &QueryContext,
 ) -> Result<usize, QueryError> {
     let runtime = Handle::current();
-    let mut writer = Writer::new(service, &runtime, Some(permit));
+    let mut writer = IntoWriter::new(service, &runtime, Some(permit));
     writer.add(select, context, &Arc::default())?;
     writer.finish()
 }
 
 /// Writes the results of statements with the same target in batches.
-pub struct Writer<'a> {
+pub struct IntoWriter<'a> {
     service: &'a QueryService,
     runtime: &'a Handle,
     /// `None` for statements of the server.
     permit: Option<&'a Permit>,
     /// Pinned by the first statement, so that all points reach the same database.
-    destination: Option<Destination>,
+    destination: Option<WriteDestination>,
     pending: Batch,
     pending_rows: usize,
     written: usize,
     /// The first reason for which points were refused.
-    refused: Option<QueryError>,
+    rejection: Option<QueryError>,
 }
 
-impl<'a> Writer<'a> {
+impl<'a> IntoWriter<'a> {
     #[must_use]
     pub fn new(service: &'a QueryService, runtime: &'a Handle, permit: Option<&'a Permit>) -> Self {
         Self {
@@ -66,12 +66,12 @@ impl<'a> Writer<'a> {
             pending: Batch::default(),
             pending_rows: 0,
             written: 0,
-            refused: None,
+            rejection: None,
         }
     }
 
     /// Executes a statement and adds the number of its rows to `rows`. Points may stay pending until
-    /// [`Writer::finish`].
+    /// [`IntoWriter::finish`].
     ///
     /// # Errors
     /// As [`store`], except for refused points.
@@ -92,20 +92,20 @@ impl<'a> Writer<'a> {
         };
         self.destination.get_or_insert_with(|| {
             let pin = service.engine.with_schema(|schema| schema.pin(database));
-            Destination::pinned(pin, target.retention_policy.clone())
+            WriteDestination::pinned(pin, target.retention_policy.clone())
         });
         let (schema, reader) = (service.schema.as_ref(), service.reader.as_ref());
         execute_into(select, schema, reader, context, &mut |part| {
             if let Some(destination) = &mut self.destination {
                 destination.options.widens_integers |= part.widens_integers;
             }
-            let selected = part.output.counted(rows.clone());
+            let selected = part.output.with_row_counter(rows.clone());
             for chunk in selected.chunks {
                 context.check()?;
                 if let Some(permit) = self.permit {
                     permit.verify(&service.engine)?;
                 }
-                let table = table_of(target, &chunk?, &selected.written_tags);
+                let table = chunk_to_table(target, &chunk?, &selected.written_tags);
                 if !table.fields.is_empty() {
                     self.push(table)?;
                 }
@@ -117,7 +117,7 @@ impl<'a> Writer<'a> {
     fn push(&mut self, table: Table) -> Result<(), QueryError> {
         self.pending_rows += table.rows();
         self.pending.tables.push(table);
-        if self.pending_rows >= POINTS_AT_ONCE {
+        if self.pending_rows >= BATCH_POINTS {
             self.write()?;
         }
         Ok(())
@@ -130,15 +130,15 @@ impl<'a> Writer<'a> {
             return Ok(());
         };
         // The permit has covered the pinned database.
-        let stored = self
+        let result = self
             .service
             .write
             .store(Identity::Server, destination, batch);
-        match self.runtime.block_on(stored).map_err(query_error) {
-            Err(refused @ QueryError::Refused(_)) => {
-                self.refused.get_or_insert(refused);
+        match self.runtime.block_on(result).map_err(query_error) {
+            Err(rejection @ QueryError::WriteRejected(_)) => {
+                self.rejection.get_or_insert(rejection);
             }
-            stored => stored?,
+            result => result?,
         }
         self.written += rows;
         Ok(())
@@ -150,8 +150,8 @@ impl<'a> Writer<'a> {
     /// When the target cannot be written, or some points were refused.
     pub fn finish(mut self) -> Result<usize, QueryError> {
         self.write()?;
-        match self.refused {
-            Some(refused) => Err(refused),
+        match self.rejection {
+            Some(rejection) => Err(rejection),
             None => Ok(self.written),
         }
     }
@@ -161,15 +161,15 @@ impl<'a> Writer<'a> {
 fn query_error(error: WriteError) -> QueryError {
     match error {
         WriteError::Storage(error) => error.into(),
-        WriteError::Feed(error) => error.into(),
+        WriteError::Replication(error) => error.into(),
         WriteError::Interrupted => QueryError::Internal(error.to_string()),
-        WriteError::Partial { .. } => QueryError::Refused(error.to_string()),
+        WriteError::Partial { .. } => QueryError::WriteRejected(error.to_string()),
         other => QueryError::Invalid(other.to_string()),
     }
 }
 
 /// InfluxDB's response: the number of points written.
-pub fn answer(written: usize) -> StatementOutput<'static> {
+pub fn written_count_output(written: usize) -> StatementOutput<'static> {
     let count = SeriesChunk {
         key: Arc::new(SeriesKey {
             name: "result".to_string(),
@@ -183,7 +183,7 @@ pub fn answer(written: usize) -> StatementOutput<'static> {
 }
 
 /// The rows of a chunk that have at least one value, as points of the target.
-fn table_of(target: &Measurement, chunk: &SeriesChunk, written_tags: &[String]) -> Table {
+fn chunk_to_table(target: &Measurement, chunk: &SeriesChunk, written_tags: &[String]) -> Table {
     let measurement = match &target.name {
         MeasurementName::Name(name) => name.clone(),
         // The parser does not accept a regular expression here.
@@ -191,23 +191,23 @@ fn table_of(target: &Measurement, chunk: &SeriesChunk, written_tags: &[String]) 
     };
     let fields = chunk.values.len().saturating_sub(written_tags.len());
     let (values, tags) = chunk.values.split_at(fields);
-    let values: Vec<Column> = values.iter().map(Column::unmixed).collect();
-    let kept: Vec<usize> = (0..chunk.rows())
+    let values: Vec<Column> = values.iter().map(Column::without_fill_numbers).collect();
+    let row_indices: Vec<usize> = (0..chunk.rows())
         .filter(|row| values.iter().any(|column| is_storable(column, *row)))
         .collect();
     let names = chunk.columns.iter().skip(1);
     let fields = names
         .zip(&values)
-        .filter_map(|(name, column)| field_of(name, column, &kept))
+        .filter_map(|(name, column)| build_field(name, column, &row_indices))
         .collect();
-    let (series, series_of_row) = series_of(&chunk.key, written_tags, tags, &kept);
+    let (series, series_indexes) = build_series(&chunk.key, written_tags, tags, &row_indices);
     Table {
         measurement,
         series,
-        series_of_row,
+        series_indexes,
         times: match &chunk.times {
-            Some(times) => kept.iter().map(|row| times[*row]).collect(),
-            None => vec![0; kept.len()],
+            Some(times) => row_indices.iter().map(|row| times[*row]).collect(),
+            None => vec![0; row_indices.len()],
         },
         fields,
     }
@@ -215,30 +215,30 @@ fn table_of(target: &Measurement, chunk: &SeriesChunk, written_tags: &[String]) 
 
 /// The distinct tag sets of the rows, and the tag set of each row. Tags come from the result's key and from tag
 /// columns.
-fn series_of(
+fn build_series(
     key: &SeriesKey,
     names: &[String],
     columns: &[Column],
-    kept: &[usize],
+    row_indices: &[usize],
 ) -> (Vec<TagSet>, Vec<u32>) {
-    let columns: Vec<Column> = columns.iter().map(Column::unmixed).collect();
+    let columns: Vec<Column> = columns.iter().map(Column::without_fill_numbers).collect();
     let mut series = Vec::new();
-    let mut known: HashMap<Vec<(String, String)>, u32> = HashMap::new();
-    let of_row = kept.iter().map(|row| {
-        let own = names.iter().zip(&columns).filter_map(|(name, column)| {
+    let mut series_ids: HashMap<Vec<(String, String)>, u32> = HashMap::new();
+    let series_of_row = row_indices.iter().map(|row| {
+        let row_tags = names.iter().zip(&columns).filter_map(|(name, column)| {
             let value = column.text(*row)?;
             Some((name.clone(), value.to_owned()))
         });
-        let mut tags: Vec<(String, String)> = key.tags.iter().cloned().chain(own).collect();
+        let mut tags: Vec<(String, String)> = key.tags.iter().cloned().chain(row_tags).collect();
         tags.retain(|(_, value)| !value.is_empty());
         tags.sort();
-        *known.entry(tags).or_insert_with_key(|tags| {
+        *series_ids.entry(tags).or_insert_with_key(|tags| {
             series.push(TagSet(tags.clone()));
             (series.len() - 1) as u32
         })
     });
-    let of_row = of_row.collect();
-    (series, of_row)
+    let series_of_row = series_of_row.collect();
+    (series, series_of_row)
 }
 
 /// Returns true if a row has a value that a field can hold. Like InfluxDB, this leaves out infinity and NaN.
@@ -249,12 +249,15 @@ fn is_storable(column: &Column, row: usize) -> bool {
     }
 }
 
-fn field_of(name: &str, column: &Column, kept: &[usize]) -> Option<FieldColumn> {
-    let present: Vec<bool> = kept.iter().map(|row| is_storable(column, *row)).collect();
+fn build_field(name: &str, column: &Column, row_indices: &[usize]) -> Option<FieldColumn> {
+    let present: Vec<bool> = row_indices
+        .iter()
+        .map(|row| is_storable(column, *row))
+        .collect();
     if !present.contains(&true) {
         return None;
     }
-    let rows = kept.iter().copied();
+    let rows = row_indices.iter().copied();
     let values = match column {
         Column::Float(array) => Values::Float(rows.map(|row| array.value(row)).collect()),
         Column::Integer(array) => Values::Integer(rows.map(|row| array.value(row)).collect()),

@@ -5,13 +5,13 @@ use std::time::Instant;
 use influxql::ast::{AlterField, AlterMeasurement, DataType, MeasurementChange};
 use points::FieldType;
 use points::calendar::rfc3339;
-use proto::limits::FIELDS_MAX;
+use proto::limits::MAX_FIELDS;
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count};
-use replication::Changes;
-use storage::{CastReport, Change, DeclaredType, Engine, FieldChange, LossyValue, Schema};
+use replication::SchemaChanger;
+use storage::{CastReport, DeclaredType, Engine, FieldChange, LossyValue, Schema, SchemaChange};
 
 use super::names::measurement_not_found;
 use super::renames::rename_measurement;
@@ -23,7 +23,7 @@ use super::renames::rename_measurement;
 pub fn alter(
     alter: &AlterMeasurement,
     forward_ns: i64,
-    (engine, changes): (&Engine, &Changes),
+    (engine, changes): (&Engine, &SchemaChanger),
     context: &QueryContext,
 ) -> Result<Vec<SeriesChunk>, QueryError> {
     let database = alter.database.as_ref().unwrap_or(&context.database);
@@ -75,17 +75,17 @@ pub fn check_writable_type(
 fn alter_field(
     (database, measurement): (&str, &str),
     field: &AlterField,
-    (engine, changes): (&Engine, &Changes),
+    (engine, changes): (&Engine, &SchemaChanger),
     context: &QueryContext,
 ) -> Result<CastReport, QueryError> {
     let (name, type_name) = (&field.name, field.data_type.name());
-    let field_type = FieldType::named(type_name)
+    let field_type = FieldType::from_name(type_name)
         .ok_or_else(|| QueryError::Invalid(format!("{type_name} is not a field type")))?;
-    changes.check_whole()?;
-    let began = Instant::now();
-    let tables = changes.look(|schema| {
-        has_fields(schema, (database, measurement), std::slice::from_ref(name))?;
-        Ok(schema.tables_of(database, measurement))
+    changes.check_synced()?;
+    let started = Instant::now();
+    let tables = changes.resolve(|schema| {
+        check_fields_exist(schema, (database, measurement), std::slice::from_ref(name))?;
+        Ok(schema.measurement_tables(database, measurement))
     })?;
     // The time limit of queries would make the statement impossible for a field with years of values.
     let context = QueryContext {
@@ -99,7 +99,7 @@ fn alter_field(
         }
     }
     for table in &tables {
-        engine.with_schema(|schema| schema.check_name(&table.name(), began))?;
+        engine.with_schema(|schema| schema.check_name(&table.name(), started))?;
     }
     if !field.force && !report.examples.is_empty() {
         let examples: Vec<String> = report.examples.iter().map(describe).collect();
@@ -111,7 +111,7 @@ fn alter_field(
             examples.join(", ")
         )));
     }
-    changes.make(&Change::AlterField(FieldChange {
+    changes.apply(&SchemaChange::AlterField(FieldChange {
         database: database.to_string(),
         measurement: measurement.to_string(),
         field: name.clone(),
@@ -128,24 +128,24 @@ fn describe(lossy: &LossyValue) -> String {
         .0
         .iter()
         .map(|(key, value)| format!("{key}={value}"));
-    let place: Vec<String> = [time].into_iter().chain(tags).collect();
-    format!("{:?} ({})", lossy.value, place.join(" "))
+    let location: Vec<String> = [time].into_iter().chain(tags).collect();
+    format!("{:?} ({})", lossy.value, location.join(" "))
 }
 
 fn drop_fields(
     (database, measurement): (&str, &str),
     fields: &[String],
-    changes: &Changes,
+    changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
-    if fields.len() > FIELDS_MAX {
+    if fields.len() > MAX_FIELDS {
         return Err(QueryError::Invalid(format!(
-            "too many fields ({}): drop at most {FIELDS_MAX} in one statement",
+            "too many fields ({}): drop at most {MAX_FIELDS} in one statement",
             fields.len()
         )));
     }
     // Otherwise, dropping a misspelled field would appear to succeed.
-    changes.look(|schema| has_fields(schema, (database, measurement), fields))?;
-    Ok(changes.make(&Change::DropFields {
+    changes.resolve(|schema| check_fields_exist(schema, (database, measurement), fields))?;
+    Ok(changes.apply(&SchemaChange::DropFields {
         database: database.to_string(),
         measurement: measurement.to_string(),
         fields: fields.to_vec(),
@@ -153,13 +153,13 @@ fn drop_fields(
 }
 
 /// Checks that a measurement has some fields, in one policy or another.
-fn has_fields(
+fn check_fields_exist(
     schema: &Schema,
     (database, measurement): (&str, &str),
     fields: &[String],
 ) -> Result<(), QueryError> {
     let record = schema.database(database)?;
-    let tables = schema.tables_of(database, measurement);
+    let tables = schema.measurement_tables(database, measurement);
     let has_field = |name: &String| {
         let mut fields = tables.iter().flat_map(|table| table.fields());
         // A declared type outlives the last value of its field.

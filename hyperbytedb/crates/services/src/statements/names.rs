@@ -27,13 +27,13 @@ pub fn check_name(name: &str) -> Result<(), QueryError> {
 pub fn check_measurement_name(name: &str) -> Result<(), QueryError> {
     let mut line = Vec::new();
     let field = [("v", FieldValue::Boolean(true))];
-    let is_carried = !name.contains(char::is_control)
+    let round_trips = !name.contains(char::is_control)
         && write_line(&mut line, name, &TagSet::default(), field, None).is_ok()
         && matches!(
             decode(&line, &DecodeOptions::default()).batch.tables.as_slice(),
             [table] if table.measurement == name
         );
-    if is_carried {
+    if round_trips {
         return Ok(());
     }
     Err(QueryError::Invalid(
@@ -70,7 +70,7 @@ pub fn check_not_old_measurement(
 ) -> Result<(), QueryError> {
     let names = &schema.database(database)?.measurement_names;
     let has_points = || {
-        let tables = schema.tables_of(database, name);
+        let tables = schema.measurement_tables(database, name);
         tables.iter().any(|table| table.series_count() > 0)
     };
     match names.forwarded(name, now_ns) {
@@ -86,16 +86,16 @@ pub fn check_not_old_measurement(
 ///
 /// # Errors
 /// When no database is given, it does not exist, or it has no default policy.
-pub fn complete_names(
+pub fn qualify_names(
     select: &mut SelectStatement,
     database: &str,
     policy: Option<&str>,
     schema: &Schema,
 ) -> Result<(), QueryError> {
     let mut error = None;
-    each_measurement(select, &mut |measurement| {
+    visit_measurements(select, &mut |measurement| {
         if error.is_none() {
-            error = complete(measurement, database, policy, schema).err();
+            error = qualify_measurement(measurement, database, policy, schema).err();
         }
     });
     error.map_or(Ok(()), Err)
@@ -107,12 +107,12 @@ pub fn complete_names(
 /// When a policy does not exist. The error names the first one.
 pub fn check_policies(select: &mut SelectStatement, schema: &Schema) -> Result<(), QueryError> {
     let mut error = None;
-    each_measurement(select, &mut |measurement| {
+    visit_measurements(select, &mut |measurement| {
         let database = measurement.database.as_deref().unwrap_or_default();
         let policy = measurement.retention_policy.as_deref().unwrap_or_default();
-        let found = schema.database(database).map(|d| d.policy(Some(policy)));
+        let lookup = schema.database(database).map(|d| d.policy(Some(policy)));
         if error.is_none() {
-            error = match found {
+            error = match lookup {
                 Err(missing) => Some(missing.into()),
                 Ok(Err(_)) => Some(QueryError::Invalid(format!(
                     "retention policy not found: {database}.{policy}"
@@ -144,7 +144,7 @@ pub fn check_target(
         if let Some(new) = names.forwarded(old, now_ns)
             && match &target.name {
                 MeasurementName::Name(name) => name == old,
-                _ => reads(select, old, schema),
+                _ => reads_measurement(select, old, schema),
             }
         {
             return Err(QueryError::Invalid(format!(
@@ -158,20 +158,20 @@ pub fn check_target(
 }
 
 /// Returns true if a fully qualified `SELECT` reads a measurement with a name, in any database.
-fn reads(select: &mut SelectStatement, name: &str, schema: &Schema) -> bool {
-    let mut found = false;
-    each_measurement(select, &mut |source| {
+fn reads_measurement(select: &mut SelectStatement, name: &str, schema: &Schema) -> bool {
+    let mut is_read = false;
+    visit_measurements(select, &mut |source| {
         let database = source.database.as_deref().unwrap_or_default();
-        found |= !schema.tables_of(database, name).is_empty()
+        is_read |= !schema.measurement_tables(database, name).is_empty()
             && match &source.name {
-                MeasurementName::Name(own) => own == name,
+                MeasurementName::Name(source_name) => source_name == name,
                 MeasurementName::Regex(pattern) => {
-                    compile_regex(pattern).is_ok_and(|own| own.is_match(name))
+                    compile_regex(pattern).is_ok_and(|regex| regex.is_match(name))
                 }
                 MeasurementName::BackReference => false,
             };
     });
-    found
+    is_read
 }
 
 /// The error for a statement that needs an existing measurement.
@@ -183,19 +183,19 @@ pub fn measurement_not_found(database: &str, name: &str) -> QueryError {
 }
 
 /// Visits the target first, then the sources, including those of subqueries.
-pub fn each_measurement(select: &mut SelectStatement, visit: &mut dyn FnMut(&mut Measurement)) {
+pub fn visit_measurements(select: &mut SelectStatement, visit: &mut dyn FnMut(&mut Measurement)) {
     if let Some(target) = &mut select.target {
         visit(target);
     }
     for source in &mut select.sources {
         match source {
             Source::Measurement(measurement) => visit(measurement),
-            Source::Subquery(inner) => each_measurement(inner, visit),
+            Source::Subquery(inner) => visit_measurements(inner, visit),
         }
     }
 }
 
-fn complete(
+fn qualify_measurement(
     measurement: &mut Measurement,
     database: &str,
     policy: Option<&str>,
@@ -204,13 +204,13 @@ fn complete(
     if measurement.name == MeasurementName::Name(String::new()) {
         return Err(QueryError::Invalid("invalid measurement".to_string()));
     }
-    let given = |name: &Option<String>| name.clone().filter(|name| !name.is_empty());
-    let database = given(&measurement.database).unwrap_or_else(|| database.to_string());
+    let non_empty = |name: &Option<String>| name.clone().filter(|name| !name.is_empty());
+    let database = non_empty(&measurement.database).unwrap_or_else(|| database.to_string());
     if database.is_empty() {
         return Err(QueryError::DatabaseRequired);
     }
     let record = schema.database(&database)?;
-    if given(&measurement.retention_policy).is_none() {
+    if non_empty(&measurement.retention_policy).is_none() {
         let policy = policy.filter(|policy| !policy.is_empty());
         let policy = policy.unwrap_or(&record.default_policy);
         if policy.is_empty() {
@@ -229,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn measurement_names_that_line_protocol_cannot_carry_are_rejected() {
+    fn unwritable_measurement_names_are_rejected() {
         for good in ["m", "a b,c=d", "a#", "\"", "a\\b", "°C"] {
             assert!(check_measurement_name(good).is_ok(), "{good}");
         }
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_would_be_paths_are_refused() {
+    fn path_like_names_are_rejected() {
         for good in ["db", "a b", "ä", "...", "a.b"] {
             assert!(check_name(good).is_ok(), "{good}");
         }

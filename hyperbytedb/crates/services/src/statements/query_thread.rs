@@ -20,16 +20,16 @@ pub fn spawn<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> tas
     let runtime = Handle::current();
     let run = move || {
         // On Linux, each thread has its own priority. If the call is refused, the query keeps its normal share.
-        let _refused = rustix::process::setpriority_process(None, NICE);
+        let _result = rustix::process::setpriority_process(None, NICE);
         storage::long_work::begin();
         let _entered = runtime.enter();
         run()
     };
     task::spawn_blocking(|| {
         let thread = Builder::new().name("query".to_string()).spawn(run);
-        let ended = thread.map_err(|error| Box::new(error.to_string()) as Box<dyn Any + Send>);
-        let ended = ended.and_then(JoinHandle::join);
-        ended.unwrap_or_else(|panic| resume_unwind(panic))
+        let result = thread.map_err(|error| Box::new(error.to_string()) as Box<dyn Any + Send>);
+        let result = result.and_then(JoinHandle::join);
+        result.unwrap_or_else(|panic| resume_unwind(panic))
     })
 }
 
@@ -38,14 +38,17 @@ mod tests {
     use super::spawn;
 
     #[tokio::test]
-    async fn a_query_gives_way_and_its_panic_is_an_error() {
+    async fn query_runs_at_lower_priority_and_reports_panic() {
         let priority = || rustix::process::getpriority_process(None).unwrap();
         let before = priority();
         let threads = move || (priority(), std::thread::spawn(priority).join().unwrap());
-        let (own, child) = spawn(threads).await.unwrap();
-        assert!(own > before && own == child, "{before} {own} {child}");
+        let (query_priority, child_priority) = spawn(threads).await.unwrap();
+        assert!(
+            query_priority > before && query_priority == child_priority,
+            "{before} {query_priority} {child_priority}"
+        );
         assert_eq!(priority(), before);
-        let panicked = spawn(move || assert!(before > own, "as it should"));
+        let panicked = spawn(move || assert!(before > query_priority, "as it should"));
         assert!(panicked.await.is_err());
     }
 }

@@ -3,10 +3,10 @@
 use influxql::ast::{CreateContinuousQuery, MeasurementName, SelectStatement, Statement};
 use influxql::parse_statement;
 use query::error::QueryError;
-use replication::Changes;
-use storage::{BackfillState, Change, MeasurementRename, NameChange, QueryEdit, Schema};
+use replication::SchemaChanger;
+use storage::{BackfillState, MeasurementRename, NameChange, QueryEdit, Schema, SchemaChange};
 
-use super::names::{check_measurement_name, check_name, each_measurement, measurement_not_found};
+use super::names::{check_measurement_name, check_name, measurement_not_found, visit_measurements};
 
 /// Renames a database. Writes to the old name are forwarded for `forward_ns`.
 ///
@@ -15,7 +15,7 @@ use super::names::{check_measurement_name, check_name, each_measurement, measure
 pub fn rename_database(
     (from, to): (&str, &str),
     forward_ns: i64,
-    changes: &Changes,
+    changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
     check_name(to)?;
     let rename = |name: &mut String| {
@@ -24,18 +24,18 @@ pub fn rename_database(
         }
     };
     changes.catch_up()?;
-    let queries = changes.look(|schema| {
+    let queries = changes.resolve(|schema| {
         schema.database(from)?;
         edit_queries(schema, |query| {
             rename(&mut query.database);
-            each_measurement(&mut query.select, &mut |own| {
-                own.database.iter_mut().for_each(rename)
+            visit_measurements(&mut query.select, &mut |measurement| {
+                measurement.database.iter_mut().for_each(rename)
             });
             Ok(())
         })
     })?;
     let (from, to) = (from.to_string(), to.to_string());
-    Ok(changes.make(&Change::RenameDatabase(NameChange {
+    Ok(changes.apply(&SchemaChange::RenameDatabase(NameChange {
         from,
         to,
         forward_ns,
@@ -51,13 +51,13 @@ pub fn rename_measurement(
     database: &str,
     (from, to): (&str, &str),
     forward_ns: i64,
-    changes: &Changes,
+    changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
     check_measurement_name(to)?;
     // A node that lacks points cannot tell whether the name is free.
-    changes.check_whole()?;
+    changes.check_synced()?;
     changes.catch_up()?;
-    let rename = changes.look(|schema| {
+    let rename = changes.resolve(|schema| {
         let renames = &schema.database(database)?.measurement_names;
         check_measurement(schema, database, from)?;
         if check_measurement(schema, database, to).is_ok() {
@@ -67,10 +67,10 @@ pub fn rename_measurement(
         }
         let queries = edit_queries(schema, |query| {
             check_back_reference(&mut query.select, database, from)?;
-            each_measurement(&mut query.select, &mut |own| {
-                let has_name = matches!(&own.name, MeasurementName::Name(name) if name == from);
-                if has_name && own.database.as_deref() == Some(database) {
-                    own.name = MeasurementName::Name(to.to_string());
+            visit_measurements(&mut query.select, &mut |measurement| {
+                let has_name = matches!(&measurement.name, MeasurementName::Name(name) if name == from);
+                if has_name && measurement.database.as_deref() == Some(database) {
+                    measurement.name = MeasurementName::Name(to.to_string());
                 }
             });
 Ok(())
@@ -82,12 +82,12 @@ Ok(())
             renames_seen: renames.len() as u64,
         })
     })?;
-    Ok(changes.make(&Change::RenameMeasurement(rename))?)
+    Ok(changes.apply(&SchemaChange::RenameMeasurement(rename))?)
 }
 
 /// Checks that a measurement has a series, in one policy or another.
 fn check_measurement(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {
-    let tables = schema.tables_of(database, name);
+    let tables = schema.measurement_tables(database, name);
     match tables.iter().any(|table| table.series_count() > 0) {
         true => Ok(()),
         false => Err(measurement_not_found(database, name)),
@@ -104,17 +104,17 @@ fn check_back_reference(
     let target = select
         .target
         .as_ref()
-        .filter(|own| own.name == MeasurementName::BackReference);
-    let Some(target) = target.map(|own| own.database.clone()) else {
+        .filter(|target| target.name == MeasurementName::BackReference);
+    let Some(target) = target.map(|target| target.database.clone()) else {
         return Ok(());
     };
-    let mut is_tied = false;
-    each_measurement(select, &mut |source| {
-        is_tied |= source.name == MeasurementName::Name(name.to_string())
+    let mut is_linked = false;
+    visit_measurements(select, &mut |source| {
+        is_linked |= source.name == MeasurementName::Name(name.to_string())
             && source.database != target
             && [source.database.as_deref(), target.as_deref()].contains(&Some(database));
     });
-    match is_tied {
+    match is_linked {
         true => Err(QueryError::Invalid(format!(
             "a continuous query writes {name:?} into :MEASUREMENT of another database: create it with a named \
              target first"
@@ -143,8 +143,8 @@ fn edit_queries(
             let mut backfills = database
                 .backfills
                 .iter()
-                .filter(|own| own.query == query.name);
-            if backfills.any(|own| own.progress.state == BackfillState::Running) {
+                .filter(|backfill| backfill.query == query.name);
+            if backfills.any(|backfill| backfill.progress.state == BackfillState::Running) {
                 return Err(QueryError::Invalid(
                     "a running backfill uses this name: wait for it (SHOW BACKFILLS) or cancel it \
                      (KILL BACKFILL)"

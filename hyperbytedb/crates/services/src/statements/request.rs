@@ -17,16 +17,16 @@ use auth::Permit;
 use bytes::Bytes;
 use influxql::ast::{MeasurementName, Query, Source, Statement};
 use query::context::QueryContext;
-use query::encode::{Encode, Message};
+use query::encode::{Encode, ResultMessage};
 use query::error::QueryError;
 use query::execute::execute_statement;
-use query::kind::{Effect, Executor, kind_of};
+use query::kind::{StatementEffect, StatementExecutor, statement_kind};
 use query::output::{SeriesChunk, StatementOutput};
 use query::scan_budget::ScanBudget;
 use storage::long_work;
 
 use super::into;
-use super::names::{check_target, complete_names};
+use super::names::{check_target, qualify_names};
 use super::running::RunningGuard;
 use super::service::{QueryRequest, QueryService};
 use super::stream::{CHUNK_BYTES, ResultStream};
@@ -42,7 +42,7 @@ pub struct InlineBudget {
 
 impl InlineBudget {
     /// One or two milliseconds, since other tasks of the thread may wait that long.
-    pub const AT_ONCE: InlineBudget = InlineBudget {
+    pub const NON_BLOCKING: InlineBudget = InlineBudget {
         rows_max: 6_000,
         bytes_max: 256 << 10,
     };
@@ -81,34 +81,34 @@ impl RunningQuery {
 }
 
 /// The state of one request during its execution.
-struct Execution<'a> {
+struct RequestExecution<'a> {
     service: &'a QueryService,
     request: &'a QueryRequest,
     /// The permit of the current statement.
     permit: Permit,
     encoder: Box<dyn Encode>,
     stream: ResultStream,
-    answered: Answered,
+    outcome: StatementOutcome,
     /// The limit of rows while the request is tried inline; `None` for no limit.
     rows_max: Option<u64>,
 }
 
 /// The outcome of a statement.
 #[derive(Default)]
-struct Answered {
+struct StatementOutcome {
     rows: u64,
     /// The error that ended the result early.
     error: Option<String>,
 }
 
 /// The request exceeded its inline budget and was abandoned.
-struct TooLong;
+struct BudgetExceeded;
 
 /// Executes a request and sends the response in chunks.
 pub fn run(service: &QueryService, running: &RunningQuery, stream: ResultStream) {
-    let mut execution = Execution::new(service, &running.request, stream, None);
+    let mut execution = RequestExecution::new(service, &running.request, stream, None);
     // The request has no budget that it could exceed.
-    let _long = execution.statements();
+    let _within_budget = execution.run_statements();
     execution.stream.finish();
 }
 
@@ -116,12 +116,12 @@ pub fn run(service: &QueryService, running: &RunningQuery, stream: ResultStream)
 /// restarted.
 pub fn may_run_inline(query: &Query) -> bool {
     let mut statements = query.statements.iter();
-    statements.all(|statement| kind_of(statement).effect == Effect::Reads)
+    statements.all(|statement| statement_kind(statement).effect == StatementEffect::Reads)
 }
 
-/// Returns true if an inline request may use [`InlineBudget::AT_ONCE`]. It must have a single statement about a single
+/// Returns true if an inline request may use [`InlineBudget::NON_BLOCKING`]. It must have a single statement about a single
 /// measurement, so that it needs few scans.
-pub fn may_run_at_once(query: &Query) -> bool {
+pub fn may_run_non_blocking(query: &Query) -> bool {
     match query.statements.as_slice() {
         [Statement::Select(select)] => match select.sources.as_slice() {
             [Source::Measurement(measurement)] => {
@@ -143,10 +143,11 @@ pub fn run_inline(
 ) -> Option<Option<Bytes>> {
     // Statements that are abandoned get their own span in a trace.
     let _inline = tracing::debug_span!("short").entered();
-    let stream = ResultStream::collecting(budget.bytes_max, running.cancelled.clone());
-    let mut execution = Execution::new(service, &running.request, stream, Some(budget.rows_max));
-    let done = catch_unwind(AssertUnwindSafe(|| execution.statements().is_ok()));
-    match done {
+    let stream = ResultStream::buffered(budget.bytes_max, running.cancelled.clone());
+    let mut execution =
+        RequestExecution::new(service, &running.request, stream, Some(budget.rows_max));
+    let result = catch_unwind(AssertUnwindSafe(|| execution.run_statements().is_ok()));
+    match result {
         Ok(true) => Some(Some(Bytes::from(std::mem::take(
             &mut execution.stream.buffer,
         )))),
@@ -155,7 +156,7 @@ pub fn run_inline(
     }
 }
 
-impl<'a> Execution<'a> {
+impl<'a> RequestExecution<'a> {
     fn new(
         service: &'a QueryService,
         request: &'a QueryRequest,
@@ -168,14 +169,14 @@ impl<'a> Execution<'a> {
             permit: Permit::unpinned(request.identity.clone()),
             encoder: (request.encoder)(),
             stream,
-            answered: Answered::default(),
+            outcome: StatementOutcome::default(),
             rows_max,
         }
     }
 
-    fn statements(&mut self) -> Result<(), TooLong> {
+    fn run_statements(&mut self) -> Result<(), BudgetExceeded> {
         let statistics = &self.service.statistics;
-        let began = Instant::now();
+        let started = Instant::now();
         let request = self.request;
         if let Some(cost) = &request.cost {
             cost.clear();
@@ -187,9 +188,9 @@ impl<'a> Execution<'a> {
                 self.end(Some("not executed"));
                 continue;
             }
-            failed = !self.statement(id, statement)?;
+            failed = !self.run_statement(id, statement)?;
         }
-        let nanos = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
+        let nanos = u64::try_from(started.elapsed().as_nanos()).unwrap_or(u64::MAX);
         statistics.query_duration.add(nanos);
         statistics.queries_finished.add(1);
         self.encoder.finish(&mut self.stream.buffer);
@@ -200,9 +201,9 @@ impl<'a> Execution<'a> {
         let (database, policy) = (self.request.database.clone(), self.request.policy.clone());
         let cancelled = self.stream.cancelled.clone();
         QueryContext {
-            asker: Arc::new(self.permit.identity.clone()),
+            access: Arc::new(self.permit.identity.clone()),
             scan_budget: Arc::new(
-                ScanBudget::new(self.rows_max).counted(self.request.cost.clone()),
+                ScanBudget::new(self.rows_max).with_stats(self.request.cost.clone()),
             ),
             ..self.service.context(database, policy, cancelled)
         }
@@ -210,37 +211,44 @@ impl<'a> Execution<'a> {
 
     /// Executes one statement. Returns false if it failed before its first row, in which case InfluxDB skips the
     /// remaining statements.
-    fn statement(&mut self, id: usize, statement: &Statement) -> Result<bool, TooLong> {
-        let authorized = self.authorize(id, statement);
+    fn run_statement(
+        &mut self,
+        id: usize,
+        run_statement: &Statement,
+    ) -> Result<bool, BudgetExceeded> {
+        let authorized = self.authorize(id, run_statement);
         let context = self.context();
-        let watched = self.service.statements.begin(statement, &context.database);
-        let watched = watched.of(self.request.id.as_ref());
-        let executed = authorized.and_then(|()| {
-            let executed = watched
+        let tracker = self
+            .service
+            .statements
+            .begin(run_statement, &context.database);
+        let tracker = tracker.with_request(self.request.id.as_ref());
+        let result = authorized.and_then(|()| {
+            let result = tracker
                 .span()
-                .in_scope(|| self.execute(id, statement, &context));
+                .in_scope(|| self.execute(id, run_statement, &context));
             // An error may describe another database that has taken the name.
-            executed.or_else(|error| self.permit.verify(&self.service.engine).and(Err(error)))
+            result.or_else(|error| self.permit.verify(&self.service.engine).and(Err(error)))
         });
-        let mut answered = std::mem::take(&mut self.answered);
-        if context.scan_budget.is_too_much() {
-            return Err(TooLong);
+        let mut outcome = std::mem::take(&mut self.outcome);
+        if context.scan_budget.is_exceeded() {
+            return Err(BudgetExceeded);
         }
-        if let Err(error) = &executed {
+        if let Err(error) = &result {
             if let (0, QueryError::Unavailable(reason)) = (id, error) {
-                self.stream.refuse(reason);
+                self.stream.report_unavailable(reason);
             }
             let error = error.to_string();
             self.begin(id, None, &[]);
             self.end(Some(&error));
-            answered.error = Some(error);
+            outcome.error = Some(error);
         }
-        watched.end(
-            answered.rows,
+        tracker.end(
+            outcome.rows,
             context.scan_budget.bytes(),
-            answered.error.as_deref(),
+            outcome.error.as_deref(),
         );
-        Ok(executed.is_ok())
+        Ok(result.is_ok())
     }
 
     /// Authorizes a statement that is about to run. Admins, and the client that creates the first one, are checked only
@@ -267,22 +275,24 @@ impl<'a> Execution<'a> {
     ) -> Result<(), QueryError> {
         let service = self.service;
         context.check()?;
-        let completed = self.completed(statement, context)?;
-        let statement = completed.as_ref();
+        let qualified = self.qualify_statement(statement, context)?;
+        let statement = qualified.as_ref();
         let messages = &self.messages(statement);
         let identity = &self.permit.identity;
-        let output = match kind_of(statement).executor {
-            Executor::Change => {
+        let output = match statement_kind(statement).executor {
+            StatementExecutor::Change => {
                 StatementOutput::Series(service.apply(statement, &self.permit, context)?)
             }
-            Executor::Kill => {
+            StatementExecutor::Kill => {
                 service.kill(statement)?;
                 StatementOutput::Series(Vec::new())
             }
-            Executor::Server => StatementOutput::Series(service.show(statement, identity)?),
-            Executor::Query => match statement {
+            StatementExecutor::Server => {
+                StatementOutput::Series(service.show(statement, identity)?)
+            }
+            StatementExecutor::Query => match statement {
                 Statement::Select(select) if select.target.is_some() => {
-                    into::answer(into::store(service, select, &self.permit, context)?)
+                    into::written_count_output(into::store(service, select, &self.permit, context)?)
                 }
                 _ => {
                     let (schema, reader) = (service.schema.as_ref(), service.reader.as_ref());
@@ -290,37 +300,37 @@ impl<'a> Execution<'a> {
                 }
             },
         };
-        let selected = matches!(
+        let is_splittable = matches!(
             statement,
             Statement::Select(_) | Statement::ShowSeries(_) | Statement::ShowFieldKeys(_)
         );
-        self.answer(id, output, messages, !selected, &context.scan_budget);
+        self.encode_output(id, output, messages, !is_splittable, &context.scan_budget);
         Ok(())
     }
 
-    /// Encodes the output of a statement. `whole` keeps its rows in a single chunk.
-    fn answer(
+    /// Encodes the output of a statement. `single_chunk` keeps its rows in a single chunk.
+    fn encode_output(
         &mut self,
         id: usize,
         output: StatementOutput<'_>,
-        messages: &[Message],
-        whole: bool,
+        messages: &[ResultMessage],
+        single_chunk: bool,
         budget: &ScanBudget,
     ) {
         self.begin(id, output.timezone(), messages);
-        if whole {
-            self.encoder.keep_whole();
+        if single_chunk {
+            self.encoder.disable_chunking();
         }
         let mut error = None;
         for chunk in output.into_chunks() {
             long_work::yield_if_due();
             match self.permit.verify(&self.service.engine).and(chunk) {
                 Ok(chunk) => {
-                    self.answered.rows += chunk.rows() as u64;
+                    self.outcome.rows += chunk.rows() as u64;
                     self.encode(&chunk);
-                    budget.add_wait(self.stream.take_waited());
+                    budget.add_wait(self.stream.take_wait_time());
                     if self.stream.is_full() {
-                        return budget.give_up();
+                        return budget.mark_exceeded();
                     }
                 }
                 Err(failure) => {
@@ -330,7 +340,7 @@ impl<'a> Execution<'a> {
             }
         }
         self.end(error.as_deref());
-        self.answered.error = error;
+        self.outcome.error = error;
     }
 
     /// Encodes rows and sends them once there are enough.
@@ -339,19 +349,19 @@ impl<'a> Execution<'a> {
             true => (usize::MAX, 0),
             false => (SLICE_ROWS, CHUNK_BYTES),
         };
-        let mut hand_on = |slice: &SeriesChunk| {
-            self.encoder.chunk(slice, &mut self.stream.buffer);
+        let mut encode_slice = |slice: &SeriesChunk| {
+            self.encoder.write_chunk(slice, &mut self.stream.buffer);
             self.stream.send_if(self.stream.buffer.len() > bytes_min);
         };
         if chunk.rows() <= rows_max {
-            return hand_on(chunk);
+            return encode_slice(chunk);
         }
         for from in (0..chunk.rows()).step_by(rows_max) {
-            hand_on(&chunk.slice(from, rows_max.min(chunk.rows() - from)));
+            encode_slice(&chunk.slice(from, rows_max.min(chunk.rows() - from)));
         }
     }
 
-    fn begin(&mut self, id: usize, timezone: Option<chrono_tz::Tz>, messages: &[Message]) {
+    fn begin(&mut self, id: usize, timezone: Option<chrono_tz::Tz>, messages: &[ResultMessage]) {
         self.encoder
             .begin_statement(id, timezone, messages, &mut self.stream.buffer);
     }
@@ -363,7 +373,7 @@ impl<'a> Execution<'a> {
 
     /// Qualifies the names in a `SELECT … INTO`, as InfluxDB does before it executes one; other statements are returned
     /// unchanged.
-    fn completed<'s>(
+    fn qualify_statement<'s>(
         &self,
         statement: &'s Statement,
         context: &QueryContext,
@@ -373,7 +383,7 @@ impl<'a> Execution<'a> {
                 let mut select = select.clone();
                 let policy = context.policy.as_deref();
                 self.service.engine.with_schema(|schema| {
-                    complete_names(&mut select, &context.database, policy, schema)?;
+                    qualify_names(&mut select, &context.database, policy, schema)?;
                     check_target(&mut select, schema, context.now_ns)
                 })?;
                 Ok(Cow::Owned(Statement::Select(select)))
@@ -383,10 +393,10 @@ impl<'a> Execution<'a> {
     }
 
     /// The warnings about a statement that is about to run.
-    fn messages(&self, statement: &Statement) -> Vec<Message> {
+    fn messages(&self, statement: &Statement) -> Vec<ResultMessage> {
         let mut warnings = Vec::new();
         // As in InfluxDB.
-        if self.request.read_only && kind_of(statement).effect == Effect::Changes {
+        if self.request.read_only && statement_kind(statement).effect == StatementEffect::Changes {
             warnings.push(format!(
                 "deprecated use of '{statement}' in a read only context, please use a POST request instead"
             ));
@@ -394,7 +404,7 @@ impl<'a> Execution<'a> {
         if let Statement::DropUser { name } = statement {
             warnings.extend(users::drop_warning(name, &self.service.engine));
         }
-        let messages = warnings.into_iter().map(|text| Message {
+        let messages = warnings.into_iter().map(|text| ResultMessage {
             level: "warning".to_string(),
             text,
         });

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use auth::{Identity, may_see};
+use auth::{Identity, may_see_query};
 use influxql::ast::Query;
 use parking_lot::Mutex;
 use query::expression::value::Value;
@@ -18,17 +18,17 @@ pub struct RunningQueries(Mutex<Registry>);
 
 #[derive(Debug, Default)]
 struct Registry {
-    last: u64,
-    running: BTreeMap<u64, Running>,
+    last_id: u64,
+    running: BTreeMap<u64, RunningEntry>,
 }
 
 #[derive(Debug)]
-struct Running {
+struct RunningEntry {
     query: Arc<Query>,
     database: String,
     /// Empty for anonymous requests.
     user: String,
-    since: Instant,
+    started: Instant,
     cancelled: Arc<AtomicBool>,
     killed: bool,
 }
@@ -55,13 +55,13 @@ impl RunningQueries {
         cancelled: Arc<AtomicBool>,
     ) -> RunningGuard {
         let mut registry = self.0.lock();
-        registry.last += 1;
-        let id = registry.last;
-        let running = Running {
+        registry.last_id += 1;
+        let id = registry.last_id;
+        let running = RunningEntry {
             query,
             database: database.to_string(),
             user: user.unwrap_or_default().to_string(),
-            since: Instant::now(),
+            started: Instant::now(),
             cancelled,
             killed: false,
         };
@@ -89,7 +89,7 @@ impl RunningQueries {
         let mut rows = TableBuilder::new("", &COLUMNS);
         for (id, running) in &self.0.lock().running {
             let database = &running.database;
-            if !identity.reads(database) || !may_see(identity, &running.query, database) {
+            if !identity.can_read(database) || !may_see_query(identity, &running.query, database) {
                 continue;
             }
             let statements = running.query.statements.iter();
@@ -98,7 +98,7 @@ impl RunningQueries {
                 count(*id),
                 text(statements.join(";\n")),
                 Value::String(running.database.clone()),
-                text(rounded(running.since.elapsed())),
+                text(format_elapsed(running.started.elapsed())),
                 text(if running.killed { "killed" } else { "running" }),
                 text(&running.user),
             ]);
@@ -108,7 +108,7 @@ impl RunningQueries {
 }
 
 /// Formats a duration like Go, truncated to seconds or, below a second, to its largest unit: `1h2m3s`, `14µs`.
-fn rounded(duration: Duration) -> String {
+fn format_elapsed(duration: Duration) -> String {
     let seconds = duration.as_secs();
     match seconds {
         0 if duration.as_millis() > 0 => format!("{}ms", duration.as_millis()),
@@ -128,7 +128,7 @@ fn rounded(duration: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use auth::Person;
+    use auth::AuthenticatedUser;
     use storage::Privilege;
 
     fn register(queries: &Arc<RunningQueries>, flag: &Arc<AtomicBool>) -> RunningGuard {
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_listed_while_it_runs_and_killed_once_only() {
+    fn request_is_listed_and_killable_while_running() {
         let queries = Arc::new(RunningQueries::default());
         let flag = Arc::new(AtomicBool::new(false));
         let first = register(&queries, &flag);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_may_not_read_a_database_sees_no_statement_over_it() {
+    fn show_hides_queries_on_unreadable_databases() {
         let queries = Arc::new(RunningQueries::default());
         let register = |text: &str| {
             let query = influxql::parse_query(text).unwrap();
@@ -183,7 +183,7 @@ mod tests {
             register("DROP USER u"),
         ];
         let person = |admin| {
-            Identity::Person(Arc::new(Person {
+            Identity::User(Arc::new(AuthenticatedUser {
                 created: storage::Version::ZERO,
                 name: "p".into(),
                 admin,
@@ -195,9 +195,9 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_cut_to_their_unit() {
-        assert_eq!(rounded(Duration::from_nanos(14_900)), "14µs");
-        assert_eq!(rounded(Duration::from_millis(1_999)), "1s");
-        assert_eq!(rounded(Duration::from_secs(3_723)), "1h2m3s");
+    fn durations_are_truncated_to_unit() {
+        assert_eq!(format_elapsed(Duration::from_nanos(14_900)), "14µs");
+        assert_eq!(format_elapsed(Duration::from_millis(1_999)), "1s");
+        assert_eq!(format_elapsed(Duration::from_secs(3_723)), "1h2m3s");
     }
 }

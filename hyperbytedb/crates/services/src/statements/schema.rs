@@ -7,14 +7,14 @@ use influxql::ast::{
     BinaryOp, CreateDatabase, DataType, DeleteSeries, Expr, MeasurementName, PolicyOptions, Source,
     Statement,
 };
-use influxql::deeper;
+use influxql::ensure_stack;
 use influxql::split_condition;
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use regex::Regex;
-use replication::Changes;
-use storage::{Change, Engine, MeasurementScope, PolicyChange, SeriesPredicate, Table};
+use replication::SchemaChanger;
+use storage::{Engine, MeasurementScope, PolicyChange, SchemaChange, SeriesPredicate, Table};
 
 use super::measurements::check_writable_type;
 use super::names::{check_name, check_not_old_database, check_not_old_measurement};
@@ -25,7 +25,7 @@ use super::{backfills, continuous_queries, measurements, renames, subscriptions,
 #[derive(Clone, Copy)]
 pub struct SchemaContext<'a> {
     pub engine: &'a Engine,
-    pub changes: &'a Changes,
+    pub changes: &'a SchemaChanger,
     pub shards: &'a ShardIds,
     /// How long writes to the old name are forwarded after a rename, in nanoseconds.
     pub forward_ns: i64,
@@ -48,7 +48,7 @@ pub fn apply(
     | Statement::DropContinuousQuery { database, .. }
     | Statement::DropSubscription { database, .. } = statement
     {
-        changes.look(|schema| check_not_old_database(database, schema, context.now_ns))?;
+        changes.resolve(|schema| check_not_old_database(database, schema, context.now_ns))?;
     }
     match statement {
         Statement::AlterMeasurement(alter) => {
@@ -73,7 +73,7 @@ pub fn apply(
             backfills::kill((database, name), identity, changes)?;
         }
         Statement::DropContinuousQuery { name, database } => {
-            changes.make(&Change::DropContinuousQuery {
+            changes.apply(&SchemaChange::DropContinuousQuery {
                 database: database.clone(),
                 name: name.clone(),
             })?;
@@ -83,13 +83,15 @@ pub fn apply(
             name,
             database,
             retention_policy,
-        } => changes.make(&Change::DropSubscription {
+        } => changes.apply(&SchemaChange::DropSubscription {
             database: database.clone(),
             policy: retention_policy.clone(),
             name: name.clone(),
         })?,
         Statement::CreateUser(create) => users::create(create, engine, changes)?,
-        Statement::DropUser { name } => changes.make(&Change::DropUser { name: name.clone() })?,
+        Statement::DropUser { name } => {
+            changes.apply(&SchemaChange::DropUser { name: name.clone() })?
+        }
         Statement::SetPassword { user, password } => {
             users::set_password(user, password, engine, changes)?
         }
@@ -119,7 +121,7 @@ pub fn show(
         Statement::ShowGrants { user } => users::show_grants(user, engine)?,
         Statement::ShowShards => shards.show(engine),
         Statement::ShowShardGroups => shards.show_groups(engine),
-        other => return Err(QueryError::misplaced(other)),
+        other => return Err(QueryError::wrong_executor(other)),
     })
 }
 
@@ -133,32 +135,32 @@ fn apply_schema(
     match statement {
         Statement::CreateDatabase(create) => create_database(create, changes)?,
         Statement::DropDatabase { name } => {
-            changes.make(&Change::DropDatabase { name: name.clone() })?
+            changes.apply(&SchemaChange::DropDatabase { name: name.clone() })?
         }
         Statement::CreateRetentionPolicy(create) => {
             check_name(&create.name)?;
-            changes.make(&Change::CreatePolicy {
+            changes.apply(&SchemaChange::CreatePolicy {
                 database: create.database.clone(),
                 name: create.name.clone(),
-                policy: change_of(&create.options, create.default),
+                policy: policy_change(&create.options, create.default),
             })?;
         }
         Statement::AlterRetentionPolicy(alter) => {
-            changes.make(&Change::AlterPolicy {
+            changes.apply(&SchemaChange::AlterPolicy {
                 database: alter.database.clone(),
                 name: alter.name.clone(),
-                policy: change_of(&alter.options, alter.default),
+                policy: policy_change(&alter.options, alter.default),
             })?;
         }
         Statement::DropRetentionPolicy { name, database } => {
-            changes.make(&Change::DropPolicy {
+            changes.apply(&SchemaChange::DropPolicy {
                 database: database.clone(),
                 name: name.clone(),
             })?;
         }
         Statement::DropMeasurement { name } => {
-            let database = database_of(changes, context)?;
-            changes.make(&Change::DropMeasurement {
+            let database = current_database(changes, context)?;
+            changes.apply(&SchemaChange::DropMeasurement {
                 database,
                 name: name.clone(),
             })?;
@@ -168,25 +170,25 @@ fn apply_schema(
         }
         Statement::Delete(delete) => delete_series(delete, catalog, context, false)?,
         Statement::DropSeries(drop) => delete_series(drop, catalog, context, true)?,
-        other => return Err(QueryError::misplaced(other)),
+        other => return Err(QueryError::wrong_executor(other)),
     }
     Ok(())
 }
 
-fn create_database(create: &CreateDatabase, changes: &Changes) -> Result<(), QueryError> {
+fn create_database(create: &CreateDatabase, changes: &SchemaChanger) -> Result<(), QueryError> {
     check_name(&create.name)?;
     let mut policy = None;
     if let Some(options) = &create.policy {
         let name = options.name.as_deref().filter(|name| !name.is_empty());
         let name = name.unwrap_or("autogen");
         check_name(name)?;
-        policy = Some((name.to_string(), change_of(options, true)));
+        policy = Some((name.to_string(), policy_change(options, true)));
     }
     let name = create.name.clone();
-    Ok(changes.make(&Change::CreateDatabase { name, policy })?)
+    Ok(changes.apply(&SchemaChange::CreateDatabase { name, policy })?)
 }
 
-fn change_of(options: &PolicyOptions, default: bool) -> PolicyChange {
+fn policy_change(options: &PolicyOptions, default: bool) -> PolicyChange {
     PolicyChange {
         new_name: None,
         duration_ns: options.duration,
@@ -198,11 +200,11 @@ fn change_of(options: &PolicyOptions, default: bool) -> PolicyChange {
     }
 }
 
-fn database_of(changes: &Changes, context: &QueryContext) -> Result<String, QueryError> {
+fn current_database(changes: &SchemaChanger, context: &QueryContext) -> Result<String, QueryError> {
     if context.database.is_empty() {
         return Err(QueryError::DatabaseRequired);
     }
-    changes.look(|schema| Ok(schema.database(&context.database).map(|_| ())?))?;
+    changes.resolve(|schema| Ok(schema.database(&context.database).map(|_| ())?))?;
     Ok(context.database.clone())
 }
 
@@ -218,7 +220,7 @@ fn delete_series(
         shards,
         ..
     } = catalog;
-    let database = database_of(changes, context)?;
+    let database = current_database(changes, context)?;
     let (condition, time) = split_condition(delete.condition.as_ref(), context.now_ns, None)
         .map_err(|error| QueryError::Invalid(error.to_string()))?;
     if drop_series && (time.has_min || time.has_max) {
@@ -226,23 +228,23 @@ fn delete_series(
             "DROP SERIES doesn't support time in WHERE clause".to_string(),
         ));
     }
-    let scopes = scopes_of(&delete.sources)?;
+    let scopes = delete_scopes(&delete.sources)?;
     for (_, scope) in &scopes {
         if let MeasurementScope::One(name) = scope {
-            changes.look(|schema| {
+            changes.resolve(|schema| {
                 check_not_old_measurement((&database, name), schema, context.now_ns)
             })?;
         }
     }
     let mut series = SeriesPredicate::All;
     if let Some(condition) = &condition {
-        match predicate_of(condition, &scopes, engine, shards, &database)? {
+        match series_predicate(condition, &scopes, engine, shards, &database)? {
             Some(predicate) => series = predicate,
             None => return Ok(()),
         }
     }
     for (policy, measurements) in scopes {
-        changes.make(&Change::Delete {
+        changes.apply(&SchemaChange::Delete {
             database: database.clone(),
             policy,
             measurements,
@@ -255,9 +257,9 @@ fn delete_series(
 }
 
 /// The scope of a `FROM` clause: a policy, or all policies if it names none, and the measurements in it.
-type Scope = (Option<String>, MeasurementScope);
+type DeleteScope = (Option<String>, MeasurementScope);
 
-fn scopes_of(sources: &[Source]) -> Result<Vec<Scope>, QueryError> {
+fn delete_scopes(sources: &[Source]) -> Result<Vec<DeleteScope>, QueryError> {
     if sources.is_empty() {
         return Ok(vec![(None, MeasurementScope::All)]);
     }
@@ -280,39 +282,39 @@ fn scopes_of(sources: &[Source]) -> Result<Vec<Scope>, QueryError> {
 
 /// The series that a condition selects. `None` if the condition is invalid but there are no series: InfluxDB evaluates
 /// the condition only when it visits series.
-fn predicate_of(
+fn series_predicate(
     condition: &Expr,
-    scopes: &[Scope],
+    scopes: &[DeleteScope],
     engine: &Engine,
     shards: &ShardIds,
     database: &str,
 ) -> Result<Option<SeriesPredicate>, QueryError> {
-    let mut meant = None;
-    for table in tables_in(scopes, engine, database)? {
+    let mut selected = None;
+    for table in tables_in_scopes(scopes, engine, database)? {
         let (fields, empty) = (table.fields(), table.series_count() == 0);
         let is_field = |reference: &str| fields.iter().any(|(field, _)| field == reference);
-        match predicate(condition, &is_field) {
-            Ok(series) => meant = Some(series),
+        match to_predicate(condition, &is_field) {
+            Ok(series) => selected = Some(series),
             Err(_) if empty => {}
-            Err(Refused::Field) => {
+            Err(PredicateError::Field) => {
                 let shard = shards.first(engine, &table.name().database, table.policy());
-                let refusal = format!("shard {shard}: {FIELDS_UNSUPPORTED}");
-                return Err(QueryError::Invalid(refusal));
+                let message = format!("shard {shard}: {FIELDS_UNSUPPORTED}");
+                return Err(QueryError::Invalid(message));
             }
-            Err(Refused::Other(error)) => return Err(error),
+            Err(PredicateError::Other(error)) => return Err(error),
         }
     }
     // Without a table there are no fields. An invalid condition then selects nothing.
-    Ok(meant.or_else(|| predicate(condition, &|_| false).ok()))
+    Ok(selected.or_else(|| to_predicate(condition, &|_| false).ok()))
 }
 
 /// The existing tables in some scopes.
-fn tables_in(
-    scopes: &[Scope],
+fn tables_in_scopes(
+    scopes: &[DeleteScope],
     engine: &Engine,
     database: &str,
 ) -> Result<Vec<Arc<Table>>, QueryError> {
-    let mut meant = Vec::new();
+    let mut matching = Vec::new();
     for (policy, scope) in scopes {
         let pattern = match scope {
             MeasurementScope::Match(pattern) => {
@@ -323,22 +325,25 @@ fn tables_in(
         let mut tables = engine.with_schema(|schema| schema.tables(Some(database)));
         tables.retain(|table| {
             let name = &table.name().measurement;
-            policy.as_ref().is_none_or(|own| *own == table.policy())
+            policy
+                .as_ref()
+                .is_none_or(|policy_name| *policy_name == table.policy())
                 && match scope {
                     MeasurementScope::All => true,
-                    MeasurementScope::One(own) | MeasurementScope::Fields(own, _) => own == name,
+                    MeasurementScope::One(measurement)
+                    | MeasurementScope::Fields(measurement, _) => measurement == name,
                     MeasurementScope::Match(_) => {
                         pattern.as_ref().is_some_and(|regex| regex.is_match(name))
                     }
                 }
         });
-        meant.extend(tables);
+        matching.extend(tables);
     }
-    Ok(meant)
+    Ok(matching)
 }
 
 /// The reason why a condition cannot select series to delete.
-enum Refused {
+enum PredicateError {
     /// The condition refers to a field.
     Field,
     Other(QueryError),
@@ -350,37 +355,37 @@ const LEVELS_MAX: usize = 500;
 const FIELDS_UNSUPPORTED: &str = "fields not supported in WHERE clause during deletion";
 
 /// Converts a condition on tags to the storage engine's predicate.
-fn predicate(
+fn to_predicate(
     condition: &Expr,
     is_field: &dyn Fn(&str) -> bool,
-) -> Result<SeriesPredicate, Refused> {
-    predicate_within(condition, is_field, LEVELS_MAX)
+) -> Result<SeriesPredicate, PredicateError> {
+    to_predicate_with_depth(condition, is_field, LEVELS_MAX)
 }
 
-fn predicate_within(
+fn to_predicate_with_depth(
     condition: &Expr,
     is_field: &dyn Fn(&str) -> bool,
     levels: usize,
-) -> Result<SeriesPredicate, Refused> {
+) -> Result<SeriesPredicate, PredicateError> {
     let invalid = || {
-        Refused::Other(QueryError::Invalid(format!(
+        PredicateError::Other(QueryError::Invalid(format!(
             "invalid condition on tags: {condition}"
         )))
     };
     match condition {
-        Expr::Paren(inner) => deeper(|| predicate_within(inner, is_field, levels)),
+        Expr::Paren(inner) => ensure_stack(|| to_predicate_with_depth(inner, is_field, levels)),
         Expr::Boolean(true) => Ok(SeriesPredicate::All),
         Expr::Binary { op, lhs, rhs } if matches!(op, BinaryOp::And | BinaryOp::Or) => {
             let Some(levels) = levels.checked_sub(1) else {
-                return Err(Refused::Other(QueryError::Invalid(format!(
+                return Err(PredicateError::Other(QueryError::Invalid(format!(
                     "the condition has more than {LEVELS_MAX} levels of nested AND and OR"
                 ))));
             };
-            let side = |side: &Expr| predicate_within(side, is_field, levels);
-            let both = vec![side(lhs)?, side(rhs)?];
+            let side = |side: &Expr| to_predicate_with_depth(side, is_field, levels);
+            let operands = vec![side(lhs)?, side(rhs)?];
             Ok(match op {
-                BinaryOp::And => SeriesPredicate::And(both),
-                _ => SeriesPredicate::Or(both),
+                BinaryOp::And => SeriesPredicate::And(operands),
+                _ => SeriesPredicate::Or(operands),
             })
         }
         Expr::Binary { op, lhs, rhs } => {
@@ -388,7 +393,7 @@ fn predicate_within(
                 return Err(invalid());
             };
             if cast.map_or_else(|| is_field(name), |cast| cast != DataType::Tag) {
-                return Err(Refused::Field);
+                return Err(PredicateError::Field);
             }
             match (op, value) {
                 (BinaryOp::Eq, Expr::String(value)) => {

@@ -8,19 +8,19 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use auth::{Forbidden, Identity, Permit, authorize};
-use http_server::layers::{Guarded, RequestId};
+use http_server::layers::{Authorizable, RequestId};
 use influxql::ast::{DeleteSeries, Query, SelectStatement, Statement};
 use query::context::QueryContext;
 use query::encode::Encode;
 use query::error::QueryError;
 use query::execute::execute_select;
-use query::kind::{Executor, kind_of};
+use query::kind::{StatementExecutor, statement_kind};
 use query::output::SeriesChunk;
-use query::scan::Reader;
+use query::scan::ScanReader;
 use query::scan_budget::ScanBudget;
-use query::scan_cost::ScanCost;
+use query::scan_stats::ScanStats;
 use query::schema::SchemaView;
-use replication::Changes;
+use replication::SchemaChanger;
 use storage::Engine;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::mpsc;
@@ -32,20 +32,20 @@ use super::error::StatementError;
 use super::into;
 use super::query_thread;
 use super::request::{
-    InlineBudget, RunningQuery, may_run_at_once, may_run_inline, run, run_inline,
+    InlineBudget, RunningQuery, may_run_inline, may_run_non_blocking, run, run_inline,
 };
 use super::running::RunningQueries;
 use super::schema;
 use super::shards::ShardIds;
-use super::stream::{CHUNKS_AHEAD, Chunk, ResultStream};
+use super::stream::{CHUNKS_AHEAD, ResponseChunk, ResultStream};
 use crate::monitor::metrics::QueryLoad;
 use crate::monitor::{Diagnostics, Statistics, collect};
-use crate::statement_summary::Statements;
+use crate::statement_summary::StatementRecorder;
 use crate::write::WriteService;
 
 /// A client that reads none of the pending chunks of its response for this time counts as gone. Stalled connections are
 /// closed earlier; this is the only limit for a stream of HTTP/2.
-const PATIENCE: Duration = Duration::from_secs(300);
+const CLIENT_READ_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The limits of one statement.
 #[derive(Debug, Clone, Copy)]
@@ -60,7 +60,7 @@ pub struct QueryLimits {
 }
 
 /// Creates an empty encoder.
-pub type MakeEncoder = Box<dyn Fn() -> Box<dyn Encode> + Send + Sync>;
+pub type EncoderFactory = Box<dyn Fn() -> Box<dyn Encode> + Send + Sync>;
 
 /// A parsed request.
 pub struct QueryRequest {
@@ -71,17 +71,17 @@ pub struct QueryRequest {
     pub database: String,
     pub policy: Option<String>,
     /// Creates the encoder of the results.
-    pub encoder: MakeEncoder,
+    pub encoder: EncoderFactory,
     /// Send every document at once instead of buffering (`chunked=true`).
     pub chunked: bool,
     /// The request was a GET, for which InfluxDB warns about changes.
     pub read_only: bool,
     /// Counts what is read, if the client wants to know.
-    pub cost: Option<Arc<ScanCost>>,
+    pub cost: Option<Arc<ScanStats>>,
 }
 
-impl Guarded for QueryRequest {
-    type Refusal = Forbidden;
+impl Authorizable for QueryRequest {
+    type Rejection = Forbidden;
 
     fn check(&self) -> Result<(), Forbidden> {
         authorize(&self.identity, &self.query, &self.database)
@@ -89,26 +89,26 @@ impl Guarded for QueryRequest {
 }
 
 /// The components of a query service.
-pub struct QueryParts {
+pub struct QueryServiceParts {
     pub engine: Arc<Engine>,
     /// Applies schema changes.
-    pub changes: Changes,
+    pub changes: SchemaChanger,
     pub schema: Arc<dyn SchemaView>,
-    pub reader: Arc<dyn Reader>,
+    pub reader: Arc<dyn ScanReader>,
     /// Writes the points of `INTO`.
     pub write: WriteService,
     pub statistics: Arc<Statistics>,
     pub diagnostics: Arc<Diagnostics>,
-    pub statements: Arc<Statements>,
+    pub statements: Arc<StatementRecorder>,
 }
 
 /// Executes queries.
 #[derive(Clone)]
 pub struct QueryService {
     pub(super) engine: Arc<Engine>,
-    changes: Changes,
+    changes: SchemaChanger,
     pub(super) schema: Arc<dyn SchemaView>,
-    pub(super) reader: Arc<dyn Reader>,
+    pub(super) reader: Arc<dyn ScanReader>,
     pub(super) write: WriteService,
     pub(super) limits: QueryLimits,
     admission: Admission,
@@ -116,12 +116,12 @@ pub struct QueryService {
     pub(super) shards: Arc<ShardIds>,
     pub(super) statistics: Arc<Statistics>,
     diagnostics: Arc<Diagnostics>,
-    pub(super) statements: Arc<Statements>,
+    pub(super) statements: Arc<StatementRecorder>,
 }
 
 impl QueryService {
     #[must_use]
-    pub fn new(parts: QueryParts, limits: QueryLimits) -> Self {
+    pub fn new(parts: QueryServiceParts, limits: QueryLimits) -> Self {
         Self {
             engine: parts.engine,
             changes: parts.changes,
@@ -148,7 +148,7 @@ impl QueryService {
     ///
     /// # Errors
     /// When admission or execution takes too long.
-    pub async fn blocking<T: Send + 'static>(
+    pub async fn run_blocking<T: Send + 'static>(
         &self,
         run: impl FnOnce(&QueryService) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<T, QueryError> {
@@ -167,8 +167,8 @@ impl QueryService {
     ///
     /// # Errors
     /// When other nodes are still copying points to it.
-    pub fn check_whole(&self) -> Result<(), QueryError> {
-        Ok(self.changes.check_whole()?)
+    pub fn check_complete(&self) -> Result<(), QueryError> {
+        Ok(self.changes.check_synced()?)
     }
 
     /// Executes a `SELECT` on the calling thread and passes its rows to `visit`.
@@ -185,10 +185,10 @@ impl QueryService {
         let context = self.context(database.to_string(), None, Arc::default());
         let statement = Statement::Select(Box::new(select.clone()));
         let permit = self.permit(identity, &statement, database)?;
-        self.listed(select, &context, |rows| {
+        self.run_tracked(select, &context, |rows| {
             let (schema, reader) = (self.schema.as_ref(), self.reader.as_ref());
             let selected = execute_select(select, schema, reader, &context)?;
-            for chunk in selected.counted(rows.clone()).chunks {
+            for chunk in selected.with_row_counter(rows.clone()).chunks {
                 permit.verify(&self.engine)?;
                 visit(chunk?)?;
             }
@@ -212,14 +212,14 @@ impl QueryService {
     ) -> Result<usize, QueryError> {
         let deadline = timeout.map(|timeout| Instant::now() + timeout);
         let runtime = Handle::current();
-        let mut writer = into::Writer::new(self, &runtime, None);
+        let mut writer = into::IntoWriter::new(self, &runtime, None);
         for select in selects {
             let context = QueryContext {
                 deadline,
-                scan_budget: Arc::new(ScanBudget::of_kept()),
+                scan_budget: Arc::new(ScanBudget::for_continuous_query()),
                 ..self.context(database.to_string(), None, cancelled.clone())
             };
-            self.listed(select, &context, |rows| writer.add(select, &context, rows))?;
+            self.run_tracked(select, &context, |rows| writer.add(select, &context, rows))?;
         }
         writer.finish()
     }
@@ -234,10 +234,10 @@ impl QueryService {
         identity: &Identity,
         database: String,
     ) -> Result<(), QueryError> {
-        self.change(&Statement::Delete(delete.clone()), identity, database)
+        self.execute_change(&Statement::Delete(delete.clone()), identity, database)
     }
 
-    fn change(
+    fn execute_change(
         &self,
         statement: &Statement,
         identity: &Identity,
@@ -256,7 +256,7 @@ impl QueryService {
         identity: &Identity,
         statements: &[Statement],
     ) -> Result<(), QueryError> {
-        let is_change = |statement| kind_of(statement).executor == Executor::Change;
+        let is_change = |statement| statement_kind(statement).executor == StatementExecutor::Change;
         if identity.name().is_some() && statements.iter().any(is_change) {
             self.changes.catch_up_for_change()?;
         }
@@ -281,19 +281,19 @@ impl QueryService {
     ///
     /// # Errors
     /// Like any other statement.
-    pub fn run_alone(&self, statement: &Statement) -> Result<(), QueryError> {
+    pub fn run_internal(&self, statement: &Statement) -> Result<(), QueryError> {
         match statement {
             Statement::Select(select) if select.target.is_some() => {
                 let select = std::slice::from_ref(&**select);
                 let written = self.run_continuous(select, "", None, &Arc::default());
                 written.map(|_points| ())
             }
-            other => self.change(other, &Identity::Server, String::new()),
+            other => self.execute_change(other, &Identity::Server, String::new()),
         }
     }
 
     /// Lists a `SELECT` as running while `run` executes it. `run` counts the rows.
-    fn listed<T>(
+    fn run_tracked<T>(
         &self,
         select: &SelectStatement,
         context: &QueryContext,
@@ -306,14 +306,14 @@ impl QueryService {
         let running = self
             .running
             .register(query.clone(), &context.database, None, cancelled);
-        let watched = self
+        let tracker = self
             .statements
             .begin(&query.statements[0], &context.database);
         let rows = Arc::new(AtomicU64::new(0));
-        let result = watched.span().in_scope(|| run(&rows));
+        let result = tracker.span().in_scope(|| run(&rows));
         let error = result.as_ref().err().map(ToString::to_string);
         let (rows, bytes) = (rows.load(Ordering::Relaxed), context.scan_budget.bytes());
-        watched.end(rows, bytes, error.as_deref());
+        tracker.end(rows, bytes, error.as_deref());
         drop(running);
         result
     }
@@ -343,7 +343,7 @@ impl QueryService {
         cancelled: Arc<AtomicBool>,
     ) -> QueryContext {
         QueryContext {
-            asker: Arc::new(Identity::Server),
+            access: Arc::new(Identity::Server),
             database,
             policy,
             now_ns: self.engine.now_ns(),
@@ -364,7 +364,7 @@ impl QueryService {
             Statement::KillQuery { id, .. } => {
                 Err(QueryError::Invalid(format!("no such query id: {id}")))
             }
-            other => Err(QueryError::misplaced(other)),
+            other => Err(QueryError::wrong_executor(other)),
         }
     }
 
@@ -380,10 +380,10 @@ impl QueryService {
             Statement::ShowStats { module } => {
                 let groups = collect(&self.statistics, &self.engine);
                 let module = module.as_deref();
-                let wanted = groups
+                let selected = groups
                     .iter()
                     .filter(|group| module.is_none_or(|module| group.name == module));
-                wanted.map(|group| group.chunk()).collect()
+                selected.map(|group| group.to_chunk()).collect()
             }
             other => return schema::show(other, &self.engine, &self.shards, identity),
         })
@@ -396,10 +396,10 @@ fn threads_may_block() -> bool {
 }
 
 impl Service<QueryRequest> for QueryService {
-    type Response = mpsc::Receiver<Chunk>;
+    type Response = mpsc::Receiver<ResponseChunk>;
     type Error = StatementError;
     type Future =
-        Pin<Box<dyn Future<Output = Result<mpsc::Receiver<Chunk>, StatementError>> + Send>>;
+        Pin<Box<dyn Future<Output = Result<mpsc::Receiver<ResponseChunk>, StatementError>> + Send>>;
 
     fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), StatementError>> {
         Poll::Ready(Ok(()))
@@ -417,37 +417,42 @@ impl Service<QueryRequest> for QueryService {
         let running = RunningQuery::new(request, cancelled, registered);
         Box::pin(async move {
             let mut statements = running.request.query.statements.iter();
-            if statements.any(|statement| kind_of(statement).reads_points) {
-                service.check_whole()?;
+            if statements.any(|statement| statement_kind(statement).reads_points) {
+                service.check_complete()?;
             }
             let permit = service.admission.admit().await?;
             service.statistics.queries_executed.add(1);
-            let (chunks, answer) = mpsc::channel(CHUNKS_AHEAD);
+            let (chunks, receiver) = mpsc::channel(CHUNKS_AHEAD);
             if may_run_inline(&running.request.query) && threads_may_block() {
                 // Waking another thread, for the query or for the other tasks of this thread, can take as long as the
                 // query itself.
-                let mut whole = None;
-                if may_run_at_once(&running.request.query) {
-                    whole = run_inline(&service, &running, InlineBudget::AT_ONCE);
+                let mut response = None;
+                if may_run_non_blocking(&running.request.query) {
+                    response = run_inline(&service, &running, InlineBudget::NON_BLOCKING);
                 }
-                if whole.is_none() {
+                if response.is_none() {
                     let run = || run_inline(&service, &running, InlineBudget::BLOCKING);
-                    whole = tokio::task::block_in_place(run);
+                    response = tokio::task::block_in_place(run);
                 }
-                if let Some(whole) = whole {
+                if let Some(response) = response {
                     // A new channel has room. If no chunk is sent, the client is told that the request failed.
-                    let _sent = whole.map(|whole| chunks.try_send(Chunk::Last(whole)));
-                    return Ok(answer);
+                    let _sent =
+                        response.map(|response| chunks.try_send(ResponseChunk::Last(response)));
+                    return Ok(receiver);
                 }
             }
             let span = Span::current();
             query_thread::spawn(move || {
-                let stream =
-                    ResultStream::new(chunks, running.cancelled.clone(), PATIENCE, Some(permit));
+                let stream = ResultStream::new(
+                    chunks,
+                    running.cancelled.clone(),
+                    CLIENT_READ_TIMEOUT,
+                    Some(permit),
+                );
                 span.in_scope(|| run(&service, &running, stream));
                 drop(running);
             });
-            Ok(answer)
+            Ok(receiver)
         })
     }
 }

@@ -8,8 +8,8 @@ use points::calendar::rfc3339;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count, text};
-use replication::Changes;
-use storage::{Change, Engine, MeasurementScope, SeriesPredicate};
+use replication::SchemaChanger;
+use storage::{Engine, MeasurementScope, SchemaChange, SeriesPredicate};
 
 /// A shard group with its only shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,10 +73,10 @@ impl ShardIds {
     /// The first shard of a database's policy, for error messages.
     pub fn first(&self, engine: &Engine, database: &str, policy: &str) -> u64 {
         let shards = self.list(engine);
-        let mut of_policy = shards
+        let mut policy_shards = shards
             .iter()
             .filter(|shard| shard.database == database && shard.policy == policy);
-        of_policy.next().map_or(1, |shard| shard.id)
+        policy_shards.next().map_or(1, |shard| shard.id)
     }
 
     /// Deletes all points of a shard. A shard that does not exist is ignored.
@@ -87,13 +87,13 @@ impl ShardIds {
         &self,
         id: u64,
         engine: &Engine,
-        changes: &Changes,
+        changes: &SchemaChanger,
     ) -> Result<(), QueryError> {
         let shards = self.list(engine);
         let Some(shard) = shards.into_iter().find(|shard| shard.id == id) else {
             return Ok(());
         };
-        Ok(changes.make(&Change::Delete {
+        Ok(changes.apply(&SchemaChange::Delete {
             database: shard.database,
             policy: Some(shard.policy),
             measurements: MeasurementScope::All,
@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shard_keeps_its_number() {
+    fn shard_ids_are_stable() {
         let ids = ShardIds::default();
         let first = ids.id("db", "p", 0);
         let second = ids.id("db", "p", 7);

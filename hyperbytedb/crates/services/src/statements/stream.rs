@@ -8,18 +8,18 @@ use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
-use super::admission::Permit;
+use super::admission::QueryPermit;
 
 /// The number of bytes that are buffered before they are sent.
 pub const CHUNK_BYTES: usize = 64 << 10;
 /// The number of chunks that may wait for a slow client.
 pub const CHUNKS_AHEAD: usize = 4;
 /// The interval at which a query that waits for its client checks for cancellation.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A part of the encoded response.
 #[derive(Debug)]
-pub enum Chunk {
+pub enum ResponseChunk {
     Part(Bytes),
     Last(Bytes),
     /// Nothing was executed, for a temporary reason.
@@ -31,55 +31,55 @@ pub struct ResultStream {
     pub buffer: Vec<u8>,
     pub cancelled: Arc<AtomicBool>,
     /// `None` if the whole response is buffered.
-    chunks: Option<mpsc::Sender<Chunk>>,
+    chunks: Option<mpsc::Sender<ResponseChunk>>,
     /// The limit of a buffered response in bytes.
     bytes_max: usize,
     /// The time without reads after which a client counts as gone.
-    patience: Duration,
+    client_timeout: Duration,
     /// The time spent waiting for the client.
-    waited: Duration,
+    wait_time: Duration,
     /// The permit of the request. It is released while the request waits for its client, so that slow readers do not
     /// block other queries.
-    permit: Option<Permit>,
+    permit: Option<QueryPermit>,
 }
 
 impl ResultStream {
     #[must_use]
     pub fn new(
-        chunks: mpsc::Sender<Chunk>,
+        chunks: mpsc::Sender<ResponseChunk>,
         cancelled: Arc<AtomicBool>,
-        patience: Duration,
-        permit: Option<Permit>,
+        client_timeout: Duration,
+        permit: Option<QueryPermit>,
     ) -> Self {
         Self {
             buffer: Vec::with_capacity(4096),
             cancelled,
             chunks: Some(chunks),
             bytes_max: usize::MAX,
-            patience,
-            waited: Duration::ZERO,
+            client_timeout,
+            wait_time: Duration::ZERO,
             permit,
         }
     }
 
     /// Reports that the request cannot be answered now. Later writes are ignored.
-    pub fn refuse(&self, reason: &str) {
+    pub fn report_unavailable(&self, reason: &str) {
         if let Some(chunks) = &self.chunks {
             // No chunk was sent before, so either the channel has room or the receiver is gone.
-            let _gone = chunks.try_send(Chunk::Unavailable(reason.to_string()));
+            let _sent = chunks.try_send(ResponseChunk::Unavailable(reason.to_string()));
         }
     }
 
     /// Buffers about `bytes_max` bytes and sends nothing.
     #[must_use]
-    pub fn collecting(bytes_max: usize, cancelled: Arc<AtomicBool>) -> Self {
+    pub fn buffered(bytes_max: usize, cancelled: Arc<AtomicBool>) -> Self {
         Self {
             buffer: Vec::with_capacity(4096),
             cancelled,
             chunks: None,
             bytes_max,
-            patience: Duration::MAX,
-            waited: Duration::ZERO,
+            client_timeout: Duration::MAX,
+            wait_time: Duration::ZERO,
             permit: None,
         }
     }
@@ -95,22 +95,22 @@ impl ResultStream {
         if full && self.chunks.is_some() && !self.buffer.is_empty() {
             let chunk = Bytes::from(std::mem::take(&mut self.buffer));
             self.buffer = Vec::with_capacity(CHUNK_BYTES + 4096);
-            self.send(Chunk::Part(chunk));
+            self.send(ResponseChunk::Part(chunk));
         }
     }
 
     /// Sends the rest.
     pub fn finish(&mut self) {
         let rest = Bytes::from(std::mem::take(&mut self.buffer));
-        self.send(Chunk::Last(rest));
+        self.send(ResponseChunk::Last(rest));
     }
 
     /// The time spent waiting for the client since the last call.
-    pub fn take_waited(&mut self) -> Duration {
-        std::mem::take(&mut self.waited)
+    pub fn take_wait_time(&mut self) -> Duration {
+        std::mem::take(&mut self.wait_time)
     }
 
-    fn send(&mut self, chunk: Chunk) {
+    fn send(&mut self, chunk: ResponseChunk) {
         let Some(chunks) = self.chunks.clone() else {
             return;
         };
@@ -120,23 +120,29 @@ impl ResultStream {
             }
             return;
         };
-        let since = Instant::now();
-        self.wait_for_room(&chunks, chunk, since);
-        self.waited += since.elapsed();
+        let started = Instant::now();
+        self.wait_for_capacity(&chunks, chunk, started);
+        self.wait_time += started.elapsed();
     }
 
-    fn wait_for_room(&mut self, chunks: &mpsc::Sender<Chunk>, chunk: Chunk, since: Instant) {
+    fn wait_for_capacity(
+        &mut self,
+        chunks: &mpsc::Sender<ResponseChunk>,
+        chunk: ResponseChunk,
+        started: Instant,
+    ) {
         let runtime = Handle::current();
         while !self.cancelled.load(Ordering::Relaxed) {
-            let place = async { tokio::time::timeout(LOOK_EVERY, chunks.reserve()).await };
-            match runtime.block_on(place) {
-                Ok(Ok(place)) => {
-                    place.send(chunk);
+            let reservation =
+                async { tokio::time::timeout(CANCEL_POLL_INTERVAL, chunks.reserve()).await };
+            match runtime.block_on(reservation) {
+                Ok(Ok(slot)) => {
+                    slot.send(chunk);
                     return self.resume(&runtime);
                 }
                 Ok(Err(_closed)) => self.stop(),
-                Err(_waited) if since.elapsed() > self.patience => self.stop(),
-                Err(_waited) => self.permit.iter_mut().for_each(Permit::pause),
+                Err(_elapsed) if started.elapsed() > self.client_timeout => self.stop(),
+                Err(_elapsed) => self.permit.iter_mut().for_each(QueryPermit::pause),
             }
         }
     }
@@ -147,7 +153,8 @@ impl ResultStream {
             return;
         };
         while !self.cancelled.load(Ordering::Relaxed) {
-            let resumed = async { tokio::time::timeout(LOOK_EVERY, permit.resume()).await };
+            let resumed =
+                async { tokio::time::timeout(CANCEL_POLL_INTERVAL, permit.resume()).await };
             if runtime.block_on(resumed).is_ok() {
                 return;
             }
@@ -165,58 +172,58 @@ mod tests {
     use super::*;
     use crate::statements::admission::Admission;
 
-    fn out(patience: Duration) -> (ResultStream, mpsc::Receiver<Chunk>) {
-        let (chunks, answer) = mpsc::channel(1);
+    fn new_stream(client_timeout: Duration) -> (ResultStream, mpsc::Receiver<ResponseChunk>) {
+        let (chunks, receiver) = mpsc::channel(1);
         (
-            ResultStream::new(chunks, Arc::default(), patience, None),
-            answer,
+            ResultStream::new(chunks, Arc::default(), client_timeout, None),
+            receiver,
         )
     }
 
-    async fn send_twice(mut out: ResultStream) -> bool {
+    async fn send_twice(mut stream: ResultStream) -> bool {
         let sent = tokio::task::spawn_blocking(move || {
             for _ in 0..2 {
-                out.buffer.push(1);
-                out.send_if(true);
+                stream.buffer.push(1);
+                stream.send_if(true);
             }
-            out.cancelled.load(Ordering::Relaxed)
+            stream.cancelled.load(Ordering::Relaxed)
         });
         sent.await.unwrap()
     }
 
     #[test]
-    fn what_is_collected_is_not_handed_on_and_has_a_limit() {
-        let mut out = ResultStream::collecting(2, Arc::default());
-        out.buffer.extend_from_slice(b"ab");
-        out.send_if(true);
-        assert!(!out.is_full());
-        out.buffer.push(b'c');
-        assert!(out.is_full());
-        assert_eq!(out.buffer, b"abc");
+    fn buffered_stream_sends_nothing_and_reports_full() {
+        let mut stream = ResultStream::buffered(2, Arc::default());
+        stream.buffer.extend_from_slice(b"ab");
+        stream.send_if(true);
+        assert!(!stream.is_full());
+        stream.buffer.push(b'c');
+        assert!(stream.is_full());
+        assert_eq!(stream.buffer, b"abc");
     }
 
     #[tokio::test]
-    async fn a_client_that_reads_gets_everything() {
-        let (out, mut answer) = out(Duration::MAX);
-        let sent = tokio::spawn(send_twice(out));
+    async fn reading_client_receives_all_chunks() {
+        let (stream, mut receiver) = new_stream(Duration::MAX);
+        let sent = tokio::spawn(send_twice(stream));
         let mut chunks = 0;
-        while answer.recv().await.is_some() {
+        while receiver.recv().await.is_some() {
             chunks += 1;
         }
         assert_eq!((chunks, sent.await.unwrap()), (2, false));
     }
 
     #[tokio::test]
-    async fn a_turn_is_given_back_while_the_client_reads_and_taken_again() {
+    async fn permit_is_released_while_waiting_for_client() {
         let admission = Admission::new(1, None);
         let permit = admission.admit().await.unwrap();
-        let (chunks, mut answer) = mpsc::channel(1);
-        let out = ResultStream::new(chunks, Arc::default(), Duration::MAX, Some(permit));
-        let sent = tokio::spawn(send_twice(out));
+        let (chunks, mut receiver) = mpsc::channel(1);
+        let stream = ResultStream::new(chunks, Arc::default(), Duration::MAX, Some(permit));
+        let sent = tokio::spawn(send_twice(stream));
         // The second chunk finds no room, so another request can get the permit.
         let other = admission.admit().await.unwrap();
-        assert!(answer.recv().await.is_some());
-        assert!(answer.recv().await.is_some());
+        assert!(receiver.recv().await.is_some());
+        assert!(receiver.recv().await.is_some());
         assert!(!sent.is_finished());
         drop(other);
         assert!(!sent.await.unwrap());
@@ -224,24 +231,24 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_killed_query_does_not_wait_for_its_client() {
-        let (out, _unread) = out(Duration::MAX);
-        let cancelled = out.cancelled.clone();
-        let sent = tokio::spawn(send_twice(out));
+    async fn killed_query_does_not_wait_for_client() {
+        let (stream, _unread) = new_stream(Duration::MAX);
+        let cancelled = stream.cancelled.clone();
+        let sent = tokio::spawn(send_twice(stream));
         cancelled.store(true, Ordering::Relaxed);
         assert!(sent.await.unwrap());
     }
 
     #[tokio::test]
-    async fn patience_with_a_client_ends() {
-        let (out, _unread) = out(Duration::ZERO);
-        assert!(send_twice(out).await);
+    async fn stalled_client_times_out() {
+        let (stream, _unread) = new_stream(Duration::ZERO);
+        assert!(send_twice(stream).await);
     }
 
     #[tokio::test]
-    async fn a_client_that_is_gone_stops_the_query() {
-        let (out, answer) = out(Duration::MAX);
-        drop(answer);
-        assert!(send_twice(out).await);
+    async fn disconnected_client_cancels_query() {
+        let (stream, receiver) = new_stream(Duration::MAX);
+        drop(receiver);
+        assert!(send_twice(stream).await);
     }
 }

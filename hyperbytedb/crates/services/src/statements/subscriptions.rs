@@ -6,8 +6,8 @@ use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text};
-use replication::Changes;
-use storage::{Change, Database, Engine, Subscription};
+use replication::SchemaChanger;
+use storage::{Database, Engine, SchemaChange, Subscription};
 use url::Url;
 
 /// The maximum number of subscriptions of a database, whose record is written again for each new one.
@@ -18,18 +18,18 @@ const SUBSCRIPTIONS_MAX: usize = 2_000;
 /// # Errors
 /// When a destination is not an `http`, `https` or `udp` address with a port, the database or policy does not exist,
 /// the policy has a subscription of this name, or the database has too many.
-pub fn create(create: &CreateSubscription, changes: &Changes) -> Result<(), QueryError> {
+pub fn create(create: &CreateSubscription, changes: &SchemaChanger) -> Result<(), QueryError> {
     for destination in &create.destinations {
         check_destination(destination)?;
     }
-    changes.look(|schema| check_count(schema.databases.get(&create.database)))?;
+    changes.resolve(|schema| check_count(schema.databases.get(&create.database)))?;
     let subscription = Subscription {
         name: create.name.clone(),
         policy: create.retention_policy.clone(),
         mode: create.mode.clone(),
         destinations: create.destinations.clone(),
     };
-    Ok(changes.make(&Change::CreateSubscription {
+    Ok(changes.apply(&SchemaChange::CreateSubscription {
         database: create.database.clone(),
         subscription,
     })?)
@@ -51,8 +51,8 @@ fn check_count(database: Option<&Database>) -> Result<(), QueryError> {
 /// InfluxDB requires an explicit port, even if it is the default one.
 fn check_destination(destination: &str) -> Result<(), QueryError> {
     let invalid = || {
-        let shown = redact_url(destination);
-        QueryError::Invalid(format!("invalid subscription URL: {shown}"))
+        let redacted = redact_url(destination);
+        QueryError::Invalid(format!("invalid subscription URL: {redacted}"))
     };
     let url = Url::parse(destination).map_err(|_| invalid())?;
     let authority = destination
@@ -80,7 +80,7 @@ pub fn show(engine: &Engine) -> Vec<SeriesChunk> {
                     text(&subscription.policy),
                     text(&subscription.name),
                     text(&subscription.mode),
-                    Value::Texts(subscription.destinations.clone()),
+                    Value::StringList(subscription.destinations.clone()),
                 ]);
             }
             rows.finish()
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn subscription_beyond_the_limit_is_rejected() {
+    fn subscription_beyond_limit_is_rejected() {
         let check = |count| {
             let subscription = Subscription {
                 name: "s".into(),
@@ -117,13 +117,13 @@ mod tests {
     }
 
     #[test]
-    fn errors_show_no_credentials() {
+    fn errors_redact_credentials() {
         let error = check_destination("http://u:p@ss@host:port").unwrap_err();
         assert!(error.to_string().ends_with(" http://[REDACTED]@host:port"));
     }
 
     #[test]
-    fn destinations_need_a_known_scheme_and_a_port() {
+    fn destination_requires_known_scheme_and_port() {
         for good in ["http://x:80", "https://[::1]:443/w", "udp://127.0.0.1:9"] {
             assert!(check_destination(good).is_ok(), "{good}");
         }

@@ -6,14 +6,18 @@ use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text};
-use replication::Changes;
-use storage::{Change, Engine, Privilege, StorageError};
+use replication::SchemaChanger;
+use storage::{Engine, Privilege, SchemaChange, StorageError};
 
 /// Creates a user. Creating the same user again succeeds.
 ///
 /// # Errors
 /// When the name is empty, or the user exists with another password or other privileges.
-pub fn create(create: &CreateUser, engine: &Engine, changes: &Changes) -> Result<(), QueryError> {
+pub fn create(
+    create: &CreateUser,
+    engine: &Engine,
+    changes: &SchemaChanger,
+) -> Result<(), QueryError> {
     if create.name.is_empty() {
         return Err(QueryError::Invalid("username required".to_string()));
     }
@@ -38,7 +42,7 @@ pub fn create(create: &CreateUser, engine: &Engine, changes: &Changes) -> Result
         true => create.password.clone(),
         false => hash(&create.password)?,
     };
-    Ok(changes.make(&Change::CreateUser {
+    Ok(changes.apply(&SchemaChange::CreateUser {
         name: create.name.clone(),
         hash,
         admin: create.admin,
@@ -51,14 +55,14 @@ pub fn set_password(
     user: &str,
     password: &str,
     engine: &Engine,
-    changes: &Changes,
+    changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
     engine.with_schema(|schema| schema.user(user).map(|_| ()))?;
     let hash = hash(password)?;
-    Ok(changes.make(&Change::SetPassword {
+    Ok(changes.apply(&SchemaChange::SetPassword {
         name: user.to_string(),
         hash,
-        instead_of: None,
+        expected_hash: None,
     })?)
 }
 
@@ -66,11 +70,11 @@ pub fn set_password(
 ///
 /// # Errors
 /// When the user or database does not exist.
-pub fn grant(grant: &Grant, changes: &Changes) -> Result<(), QueryError> {
-    Ok(changes.make(&Change::Grant {
+pub fn grant(grant: &Grant, changes: &SchemaChanger) -> Result<(), QueryError> {
+    Ok(changes.apply(&SchemaChange::Grant {
         user: grant.user.clone(),
         database: grant.database.clone(),
-        privilege: stored(grant.privilege),
+        privilege: to_storage_privilege(grant.privilege),
     })?)
 }
 
@@ -78,11 +82,11 @@ pub fn grant(grant: &Grant, changes: &Changes) -> Result<(), QueryError> {
 ///
 /// # Errors
 /// When the user or database does not exist.
-pub fn revoke(revoke: &Grant, changes: &Changes) -> Result<(), QueryError> {
-    Ok(changes.make(&Change::Revoke {
+pub fn revoke(revoke: &Grant, changes: &SchemaChanger) -> Result<(), QueryError> {
+    Ok(changes.apply(&SchemaChange::Revoke {
         user: revoke.user.clone(),
         database: revoke.database.clone(),
-        privilege: stored(revoke.privilege),
+        privilege: to_storage_privilege(revoke.privilege),
     })?)
 }
 
@@ -144,7 +148,7 @@ pub fn show_grants(user: &str, engine: &Engine) -> Result<Vec<SeriesChunk>, Quer
     Ok(vec![rows.finish()])
 }
 
-fn stored(privilege: Granted) -> Privilege {
+fn to_storage_privilege(privilege: Granted) -> Privilege {
     match privilege {
         Granted::Read => Privilege::Read,
         Granted::Write => Privilege::Write,

@@ -27,42 +27,42 @@ const COPY_BYTES_MAX: usize = 32 << 10;
 
 /// The bytes and points that were appended before some write.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Position {
+struct BacklogPosition {
     bytes: u64,
     points: u64,
 }
 
 #[derive(Debug)]
-enum Lines {
+enum PageLines {
     Open(Vec<u8>),
     Sealed(Bytes),
 }
 
-/// Consecutive writes with the same [`super::PASSED`] header.
+/// Consecutive writes with the same [`super::PASSED_HEADER`] header.
 #[derive(Debug)]
-struct Page {
-    start: Position,
-    end: Position,
-    lines: Lines,
-    passed: Arc<str>,
+struct BacklogPage {
+    start: BacklogPosition,
+    end: BacklogPosition,
+    lines: PageLines,
+    delivered_by: Arc<str>,
     first_write: Instant,
     last_write: Instant,
 }
 
-impl Page {
+impl BacklogPage {
     fn seal(&mut self) -> Bytes {
         let sealed = match &mut self.lines {
-            Lines::Open(lines) => Bytes::from(std::mem::take(lines).into_boxed_slice()),
-            Lines::Sealed(lines) => return lines.clone(),
+            PageLines::Open(lines) => Bytes::from(std::mem::take(lines).into_boxed_slice()),
+            PageLines::Sealed(lines) => return lines.clone(),
         };
-        self.lines = Lines::Sealed(sealed.clone());
+        self.lines = PageLines::Sealed(sealed.clone());
         sealed
     }
 
-    fn lines_from(&mut self, position: Position) -> Bytes {
+    fn lines_from(&mut self, position: BacklogPosition) -> Bytes {
         let offset = (position.bytes - self.start.bytes) as usize;
         match &self.lines {
-            Lines::Open(lines) if lines.len() - offset <= COPY_BYTES_MAX => {
+            PageLines::Open(lines) if lines.len() - offset <= COPY_BYTES_MAX => {
                 Bytes::copy_from_slice(&lines[offset..])
             }
             _ => self.seal().slice(offset..),
@@ -71,16 +71,16 @@ impl Page {
 }
 
 #[derive(Debug, Default)]
-struct State {
-    pages: VecDeque<Page>,
-    end: Position,
+struct BacklogState {
+    pages: VecDeque<BacklogPage>,
+    end: BacklogPosition,
     /// The byte position and the id of each cursor, the slowest first.
     cursors: BTreeSet<(u64, u64)>,
     next_cursor_id: u64,
 }
 
-impl State {
-    fn start(&self) -> Position {
+impl BacklogState {
+    fn start(&self) -> BacklogPosition {
         self.pages.front().map_or(self.end, |page| page.start)
     }
 
@@ -99,7 +99,7 @@ impl State {
 #[derive(Debug)]
 pub struct Backlog {
     bytes_max: usize,
-    state: Mutex<State>,
+    state: Mutex<BacklogState>,
     appended: Notify,
 }
 
@@ -114,19 +114,19 @@ impl Backlog {
     }
 
     /// Appends the line protocol of a write, and drops the oldest pages if there is no room.
-    pub fn append(&self, lines: Vec<u8>, points: u64, passed: &str, now: Instant) {
+    pub fn append(&self, lines: Vec<u8>, points: u64, delivered_by: &str, now: Instant) {
         let page_bytes_max = PAGE_BYTES_MAX.min(self.bytes_max / PAGES_MIN);
         let mut state = self.state.lock();
         let start = state.end;
-        let end = Position {
+        let end = BacklogPosition {
             bytes: start.bytes + lines.len() as u64,
             points: start.points + points,
         };
         state.end = end;
         if let Some(page) = state.pages.back_mut()
-            && let Lines::Open(open) = &mut page.lines
+            && let PageLines::Open(open) = &mut page.lines
             && open.len() + lines.len() <= page_bytes_max
-            && *page.passed == *passed
+            && *page.delivered_by == *delivered_by
             && now.saturating_duration_since(page.first_write) < PAGE_SPAN
         {
             open.extend_from_slice(&lines);
@@ -135,11 +135,11 @@ impl Backlog {
             if let Some(page) = state.pages.back_mut() {
                 page.seal();
             }
-            state.pages.push_back(Page {
+            state.pages.push_back(BacklogPage {
                 start,
                 end,
-                lines: Lines::Open(lines),
-                passed: passed.into(),
+                lines: PageLines::Open(lines),
+                delivered_by: delivered_by.into(),
                 first_write: now,
                 last_write: now,
             });
@@ -153,12 +153,12 @@ impl Backlog {
 
     /// A cursor for the points that are appended from now on.
     #[must_use]
-    pub fn cursor(self: &Arc<Self>) -> Cursor {
+    pub fn cursor(self: &Arc<Self>) -> BacklogCursor {
         let mut state = self.state.lock();
         let (id, position) = (state.next_cursor_id, state.end);
         state.next_cursor_id += 1;
         state.cursors.insert((position.bytes, id));
-        Cursor {
+        BacklogCursor {
             backlog: self.clone(),
             id,
             position,
@@ -169,25 +169,25 @@ impl Backlog {
 
 /// The points of one request.
 #[derive(Debug)]
-pub struct Chunk {
+pub struct BacklogChunk {
     /// Line protocol with times in nanoseconds.
     pub lines: Bytes,
     pub points: u64,
-    /// The [`super::PASSED`] header.
-    pub passed: Arc<str>,
-    end: Position,
+    /// The [`super::PASSED_HEADER`] header.
+    pub delivered_by: Arc<str>,
+    end: BacklogPosition,
 }
 
 /// The progress of one delivery task through a backlog.
 #[derive(Debug)]
-pub struct Cursor {
+pub struct BacklogCursor {
     backlog: Arc<Backlog>,
     id: u64,
-    position: Position,
+    position: BacklogPosition,
     lost_points: u64,
 }
 
-impl Cursor {
+impl BacklogCursor {
     /// Waits until points were appended after this cursor. They may have been dropped since.
     pub async fn wait(&self) {
         let appended = self.backlog.appended.notified();
@@ -197,8 +197,8 @@ impl Cursor {
         }
     }
 
-    /// Skips dropped pages and returns the next points. They stay in the backlog until [`Cursor::advance`].
-    pub fn peek(&mut self) -> Option<Chunk> {
+    /// Skips dropped pages and returns the next points. They stay in the backlog until [`BacklogCursor::advance`].
+    pub fn peek(&mut self) -> Option<BacklogChunk> {
         let backlog = self.backlog.clone();
         let mut state = backlog.state.lock();
         let start = state.start();
@@ -208,16 +208,16 @@ impl Cursor {
             .pages
             .partition_point(|page| page.end.bytes <= position.bytes);
         let page = state.pages.get_mut(index)?;
-        Some(Chunk {
+        Some(BacklogChunk {
             lines: page.lines_from(position),
             points: page.end.points - position.points,
-            passed: page.passed.clone(),
+            delivered_by: page.delivered_by.clone(),
             end: page.end,
         })
     }
 
     /// Moves past a chunk that was delivered or rejected.
-    pub fn advance(&mut self, chunk: &Chunk) {
+    pub fn advance(&mut self, chunk: &BacklogChunk) {
         let backlog = self.backlog.clone();
         self.move_to(chunk.end, &mut backlog.state.lock());
     }
@@ -226,9 +226,10 @@ impl Cursor {
     pub fn expire(&mut self, age_max: Duration, now: Instant) {
         let backlog = self.backlog.clone();
         let mut state = backlog.state.lock();
-        let is_expired = |page: &Page| now.saturating_duration_since(page.last_write) > age_max;
-        let first_kept = state.pages.get(state.pages.partition_point(is_expired));
-        let start = first_kept.map_or(state.end, |page| page.start);
+        let is_expired =
+            |page: &BacklogPage| now.saturating_duration_since(page.last_write) > age_max;
+        let first_retained = state.pages.get(state.pages.partition_point(is_expired));
+        let start = first_retained.map_or(state.end, |page| page.start);
         self.skip_to(start, &mut state);
     }
 
@@ -237,14 +238,14 @@ impl Cursor {
         std::mem::take(&mut self.lost_points)
     }
 
-    fn skip_to(&mut self, position: Position, state: &mut State) {
+    fn skip_to(&mut self, position: BacklogPosition, state: &mut BacklogState) {
         if position.bytes > self.position.bytes {
             self.lost_points += position.points - self.position.points;
             self.move_to(position, state);
         }
     }
 
-    fn move_to(&mut self, position: Position, state: &mut State) {
+    fn move_to(&mut self, position: BacklogPosition, state: &mut BacklogState) {
         state.cursors.remove(&(self.position.bytes, self.id));
         state.cursors.insert((position.bytes, self.id));
         self.position = position;
@@ -252,7 +253,7 @@ impl Cursor {
     }
 }
 
-impl Drop for Cursor {
+impl Drop for BacklogCursor {
     fn drop(&mut self) {
         let mut state = self.backlog.state.lock();
         state.cursors.remove(&(self.position.bytes, self.id));
@@ -269,13 +270,13 @@ mod tests {
     const AGE_MAX: Duration = Duration::from_secs(5);
 
     /// Delivers one chunk, and returns the numbers of its lines.
-    fn deliver(cursor: &mut Cursor) -> Option<Vec<u64>> {
+    fn deliver(cursor: &mut BacklogCursor) -> Option<Vec<u64>> {
         let chunk = cursor.peek()?;
         cursor.advance(&chunk);
         let text = std::str::from_utf8(&chunk.lines).unwrap();
         let numbers = text.lines().map(|line| {
-            let (number, passed) = line.trim_end().split_once(' ').unwrap();
-            assert_eq!(passed, &*chunk.passed);
+            let (number, delivered_by) = line.trim_end().split_once(' ').unwrap();
+            assert_eq!(delivered_by, &*chunk.delivered_by);
             number.parse().unwrap()
         });
         let numbers: Vec<u64> = numbers.collect();
@@ -298,9 +299,9 @@ mod tests {
                 let (cursor, delivered) = &mut cursors[index];
                 match action {
                     0..=3 => {
-                        let passed = if index == 0 { "a" } else { "b" };
-                        let line = format!("{written} {passed}{}\n", " ".repeat(length));
-                        backlog.append(line.into_bytes(), 1, passed, now);
+                        let delivered_by = if index == 0 { "a" } else { "b" };
+                        let line = format!("{written} {delivered_by}{}\n", " ".repeat(length));
+                        backlog.append(line.into_bytes(), 1, delivered_by, now);
                         written += 1;
                     }
                     4 | 5 => delivered.extend(deliver(cursor).unwrap_or_default()),
@@ -333,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn large_chunks_of_two_cursors_share_their_memory() {
+    fn cursors_share_memory_of_large_chunks() {
         let backlog = Arc::new(Backlog::new(64 << 20));
         let mut cursors = [backlog.cursor(), backlog.cursor()];
         backlog.append(vec![b'x'; COPY_BYTES_MAX + 1], 1, "a", Instant::now());

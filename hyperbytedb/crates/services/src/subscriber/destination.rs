@@ -15,29 +15,29 @@ use rustls::ClientConfig;
 use tokio::net::UdpSocket;
 use url::Url;
 
-use super::{PASSED, Target};
+use super::{PASSED_HEADER, SubscriptionTarget};
 
 /// The largest datagram in bytes, chosen to fit into an Ethernet frame.
 const DATAGRAM_BYTES_MAX: usize = 1_400;
 
 /// The reason why points were not delivered.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Failure {
+pub enum DeliveryError {
     /// A retry may succeed.
     Temporary(String),
     /// The destination refuses these points.
-    Refused(String),
+    Rejected(String),
 }
 
 /// A destination of a subscription.
-pub struct Destination {
+pub struct SubscriptionDestination {
     url: Url,
     tls: Option<Arc<ClientConfig>>,
     timeout: Duration,
     connection: Option<SendRequest<Full<Bytes>>>,
 }
 
-impl Destination {
+impl SubscriptionDestination {
     #[must_use]
     pub fn new(url: Url, tls: Option<Arc<ClientConfig>>, timeout: Duration) -> Self {
         Self {
@@ -51,7 +51,7 @@ impl Destination {
     /// The address for log messages, without credentials.
     #[must_use]
     pub fn name(&self) -> String {
-        let (host, port) = http_client::address_of(&self.url).unwrap_or_default();
+        let (host, port) = http_client::host_and_port(&self.url).unwrap_or_default();
         format!("{}://{host}:{port}", self.url.scheme())
     }
 
@@ -61,69 +61,70 @@ impl Destination {
     /// When the destination cannot be reached or refuses the points.
     pub async fn send(
         &mut self,
-        target: &Target,
+        target: &SubscriptionTarget,
         lines: Bytes,
-        passed: &str,
-    ) -> Result<(), Failure> {
+        delivered_by: &str,
+    ) -> Result<(), DeliveryError> {
         if self.url.scheme() == "udp" {
             return self
                 .send_datagrams(&lines)
                 .await
-                .map_err(Failure::Temporary);
+                .map_err(DeliveryError::Temporary);
         }
         let request = self
-            .request(target, lines, passed)
-            .map_err(Failure::Refused)?;
+            .build_request(target, lines, delivered_by)
+            .map_err(DeliveryError::Rejected)?;
         let timeout = self.timeout;
         let status = tokio::time::timeout(timeout, self.send_request(request)).await;
         let status = status
             .unwrap_or_else(|_| Err("the request timed out".to_string()))
-            .map_err(Failure::Temporary)?;
+            .map_err(DeliveryError::Temporary)?;
         match status {
             status if status.is_success() => Ok(()),
             status if status.is_server_error() || is_temporary(status) => {
-                Err(Failure::Temporary(status.to_string()))
+                Err(DeliveryError::Temporary(status.to_string()))
             }
-            status => Err(Failure::Refused(status.to_string())),
+            status => Err(DeliveryError::Rejected(status.to_string())),
         }
     }
 
     async fn send_request(&mut self, request: Request<Full<Bytes>>) -> Result<StatusCode, String> {
         // Taken out of `self`, so that a failed connection is not reused.
-        let held = self.connection.take().filter(|held| !held.is_closed());
-        let mut connection = match held {
-            Some(held) => held,
+        let cached = self.connection.take().filter(|cached| !cached.is_closed());
+        let mut connection = match cached {
+            Some(cached) => cached,
             None => http_client::connect(&self.url, self.tls.clone()).await?,
         };
         let ready = connection.ready().await;
         ready.map_err(|error| error.to_string())?;
-        let answer = connection.send_request(request).await;
-        let status = answer.map_err(|error| error.to_string())?.status();
+        let response = connection.send_request(request).await;
+        let status = response.map_err(|error| error.to_string())?.status();
         self.connection = Some(connection);
         Ok(status)
     }
 
-    fn request(
+    fn build_request(
         &self,
-        (database, policy): &Target,
+        (database, policy): &SubscriptionTarget,
         lines: Bytes,
-        passed: &str,
+        delivered_by: &str,
     ) -> Result<Request<Full<Bytes>>, String> {
         let mut query = url::form_urlencoded::Serializer::new(String::new());
         query.extend_pairs([("consistency", "one"), ("precision", "ns")]);
         query.extend_pairs([("db", database), ("rp", policy)]);
         let path = self.url.path().trim_end_matches('/');
-        let (host, port) = http_client::address_of(&self.url)?;
+        let (host, port) = http_client::host_and_port(&self.url)?;
         let mut request = Request::builder()
             .method(Method::POST)
             .uri(format!("{path}/write?{}", query.finish()))
             .header(HOST, format!("{host}:{port}"))
             .header(CONTENT_TYPE, "text/plain; charset=utf-8")
-            .header(PASSED, passed);
+            .header(PASSED_HEADER, delivered_by);
         if !self.url.username().is_empty() {
-            let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+            let percent_decode =
+                |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
             let (user, password) = (self.url.username(), self.url.password().unwrap_or_default());
-            let credentials = format!("{}:{}", decoded(user), decoded(password));
+            let credentials = format!("{}:{}", percent_decode(user), percent_decode(password));
             let credentials = BASE64_STANDARD.encode(credentials);
             request = request.header(AUTHORIZATION, format!("Basic {credentials}"));
         }
@@ -134,7 +135,7 @@ impl Destination {
 
     /// Sends as many whole lines in each datagram as fit.
     async fn send_datagrams(&self, lines: &[u8]) -> Result<(), String> {
-        let (host, port) = http_client::address_of(&self.url)?;
+        let (host, port) = http_client::host_and_port(&self.url)?;
         let sending = async {
             let socket = match host.starts_with('[') {
                 true => UdpSocket::bind("[::]:0").await?,
@@ -143,7 +144,7 @@ impl Destination {
             socket
                 .connect((host.trim_matches(['[', ']']), port))
                 .await?;
-            for datagram in datagrams(lines) {
+            for datagram in split_datagrams(lines) {
                 socket.send(datagram).await?;
             }
             Ok::<_, std::io::Error>(())
@@ -161,20 +162,20 @@ fn is_temporary(status: StatusCode) -> bool {
 }
 
 /// Splits lines into datagrams of at most [`DATAGRAM_BYTES_MAX`]. A longer line gets a datagram of its own.
-fn datagrams(lines: &[u8]) -> Vec<&[u8]> {
-    let mut pieces = Vec::new();
+fn split_datagrams(lines: &[u8]) -> Vec<&[u8]> {
+    let mut datagrams = Vec::new();
     let (mut start, mut end) = (0, 0);
     for line in lines.split_inclusive(|byte| *byte == b'\n') {
         if end > start && end + line.len() - start > DATAGRAM_BYTES_MAX {
-            pieces.push(&lines[start..end]);
+            datagrams.push(&lines[start..end]);
             start = end;
         }
         end += line.len();
     }
     if end > start {
-        pieces.push(&lines[start..end]);
+        datagrams.push(&lines[start..end]);
     }
-    pieces
+    datagrams
 }
 
 #[cfg(test)]
@@ -182,21 +183,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn datagrams_have_whole_lines() {
+    fn datagrams_contain_complete_lines() {
         let line = format!("{}\n", "x".repeat(600));
         let lines = line.repeat(5);
-        let pieces = datagrams(lines.as_bytes());
-        let lengths: Vec<usize> = pieces.iter().map(|piece| piece.len()).collect();
+        let datagrams = split_datagrams(lines.as_bytes());
+        let lengths: Vec<usize> = datagrams.iter().map(|datagram| datagram.len()).collect();
         assert_eq!(lengths, [1202, 1202, 601]);
-        assert!(datagrams(b"").is_empty());
+        assert!(split_datagrams(b"").is_empty());
     }
 
     #[test]
-    fn requests_carry_the_credentials_and_the_path_of_the_url() {
+    fn request_uses_url_credentials_and_path() {
         let url = "http://u:p%40ss@relay:9096/influx/".parse().unwrap();
-        let destination = Destination::new(url, None, Duration::from_secs(1));
+        let destination = SubscriptionDestination::new(url, None, Duration::from_secs(1));
         let target = ("my db".to_string(), "autogen".to_string());
-        let request = destination.request(&target, Bytes::new(), "a").unwrap();
+        let request = destination
+            .build_request(&target, Bytes::new(), "a")
+            .unwrap();
         let query = "consistency=one&precision=ns&db=my+db&rp=autogen";
         assert_eq!(request.uri().to_string(), format!("/influx/write?{query}"));
         assert_eq!(request.headers()[AUTHORIZATION], "Basic dTpwQHNz");

@@ -5,23 +5,23 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use certificates::{ClientFiles, Content, TlsError};
+use certificates::{ClientTlsFiles, PemContents, TlsError};
 use daemon::worker::Worker;
 use rustls::ClientConfig;
 use storage::Subscription;
 use tokio::task::JoinHandle;
 
-use super::backlog::{Backlog, Cursor};
-use super::destination::{Destination, Failure};
-use super::{Shared, Subscriber, Target};
+use super::backlog::{Backlog, BacklogCursor};
+use super::destination::{DeliveryError, SubscriptionDestination};
+use super::{Subscriber, SubscriberState, SubscriptionTarget};
 
-const LOOK_EACH: Duration = Duration::from_secs(1);
-const RETRY_MIN: Duration = Duration::from_millis(100);
-const RETRY_MAX: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 /// The limits of deliveries.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct DeliverySettings {
     /// The maximum size of a backlog in bytes.
     pub buffer_bytes_max: usize,
     /// The maximum time that points wait for an unreachable destination.
@@ -33,40 +33,40 @@ pub struct Settings {
 }
 
 /// A subscription and the stored name of its database.
-type Key = (String, Subscription);
+type SubscriptionKey = (String, Subscription);
 
 /// The worker that delivers points to all subscriptions.
-pub struct Delivery(Subscriber);
+pub struct DeliveryWorker(Subscriber);
 
 /// The delivery tasks of all subscriptions.
-pub(super) struct Tasks {
-    settings: Settings,
+pub(super) struct DeliveryTasks {
+    settings: DeliverySettings,
     tls: Option<Arc<ClientConfig>>,
-    running: HashMap<Key, Vec<Running>>,
+    running: HashMap<SubscriptionKey, Vec<DeliveryTask>>,
 }
 
 /// A delivery task, which is aborted on drop.
-struct Running(JoinHandle<()>);
+struct DeliveryTask(JoinHandle<()>);
 
-impl Drop for Running {
+impl Drop for DeliveryTask {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
-impl Delivery {
+impl DeliveryWorker {
     /// # Errors
     /// When the file with CA certificates cannot be used.
-    pub fn new(subscriber: Subscriber, settings: Settings) -> Result<Self, TlsError> {
-        let files = ClientFiles {
+    pub fn new(subscriber: Subscriber, settings: DeliverySettings) -> Result<Self, TlsError> {
+        let files = ClientTlsFiles {
             authorities: settings.authorities.clone(),
         };
         let paths = files.paths();
         let tls = match paths.is_empty() {
             true => None,
-            false => Some(Arc::new(files.config(&Content::read(&paths)?, None)?)),
+            false => Some(Arc::new(files.config(&PemContents::read(&paths)?, None)?)),
         };
-        *subscriber.0.tasks.lock() = Some(Tasks {
+        *subscriber.0.tasks.lock() = Some(DeliveryTasks {
             settings,
             tls,
             running: HashMap::new(),
@@ -75,36 +75,36 @@ impl Delivery {
     }
 }
 
-impl Drop for Delivery {
+impl Drop for DeliveryWorker {
     fn drop(&mut self) {
         // The tasks refer to the state that holds them, so they would never end.
         self.0.0.tasks.lock().take();
     }
 }
 
-impl Tasks {
+impl DeliveryTasks {
     fn start(
         &self,
-        shared: &Arc<Shared>,
-        (database, subscription): &Key,
+        shared: &Arc<SubscriberState>,
+        (database, subscription): &SubscriptionKey,
         backlog: &Arc<Backlog>,
-    ) -> Vec<Running> {
+    ) -> Vec<DeliveryTask> {
         let urls = subscription.destinations.iter();
         let destinations = urls.filter_map(|url| {
             let url = url.parse().ok()?;
-            Some(Destination::new(
+            Some(SubscriptionDestination::new(
                 url,
                 self.tls.clone(),
                 self.settings.timeout,
             ))
         });
-        let groups: Vec<Vec<Destination>> = match subscription.mode.as_str() {
+        let groups: Vec<Vec<SubscriptionDestination>> = match subscription.mode.as_str() {
             "ANY" => vec![destinations.collect()],
-            _ => destinations.map(|one| vec![one]).collect(),
+            _ => destinations.map(|destination| vec![destination]).collect(),
         };
         let target = (database.clone(), subscription.policy.clone());
         let start = |destinations| {
-            Running(tokio::spawn(deliver(
+            DeliveryTask(tokio::spawn(deliver(
                 shared.clone(),
                 (target.clone(), backlog.cursor()),
                 destinations,
@@ -116,24 +116,24 @@ impl Tasks {
     }
 
     /// Starts and stops tasks so that they match the schema.
-    pub(super) fn update(&mut self, shared: &Arc<Shared>) {
-        let wanted: HashSet<Key> = shared.engine.with_schema(|schema| {
+    pub(super) fn update(&mut self, shared: &Arc<SubscriberState>) {
+        let desired: HashSet<SubscriptionKey> = shared.engine.with_schema(|schema| {
             let databases = schema.databases.values();
-            let all = databases.flat_map(|database| {
+            let keys = databases.flat_map(|database| {
                 let subscriptions = database.subscriptions.iter().cloned();
-                subscriptions.map(|one| (database.stored_name().to_string(), one))
+                subscriptions.map(|subscription| (database.stored_name().to_string(), subscription))
             });
-            all.collect()
+            keys.collect()
         });
-        self.running.retain(|key, _| wanted.contains(key));
+        self.running.retain(|key, _| desired.contains(key));
         let previous = shared.backlogs.read().clone();
-        let mut backlogs: HashMap<Target, (Arc<Backlog>, usize)> = HashMap::new();
-        for key in wanted {
+        let mut backlogs: HashMap<SubscriptionTarget, (Arc<Backlog>, usize)> = HashMap::new();
+        for key in desired {
             let target = (key.0.clone(), key.1.policy.clone());
             let (backlog, subscriptions) = backlogs.entry(target).or_insert_with_key(|target| {
-                let new = || Arc::new(Backlog::new(self.settings.buffer_bytes_max));
+                let new_backlog = || Arc::new(Backlog::new(self.settings.buffer_bytes_max));
                 let backlog = previous.get(target).map(|(backlog, _)| backlog.clone());
-                (backlog.unwrap_or_else(new), 0)
+                (backlog.unwrap_or_else(new_backlog), 0)
             });
             *subscriptions += 1;
             if !self.running.contains_key(&key) {
@@ -145,67 +145,68 @@ impl Tasks {
     }
 }
 
-impl Worker for Delivery {
+impl Worker for DeliveryWorker {
     const NAME: &'static str = "subscriptions";
 
-    async fn work(&mut self) {
+    async fn run_once(&mut self) {
         self.0.update_tasks();
     }
 
-    async fn rest(&mut self) {
-        tokio::time::sleep(LOOK_EACH).await;
+    async fn wait_until_due(&mut self) {
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Delivers the points after a cursor in order. After a failure, the next destination takes over if there are several.
 async fn deliver(
-    shared: Arc<Shared>,
-    (target, mut cursor): (Target, Cursor),
-    mut destinations: Vec<Destination>,
+    shared: Arc<SubscriberState>,
+    (target, mut cursor): (SubscriptionTarget, BacklogCursor),
+    mut destinations: Vec<SubscriptionDestination>,
     age_max: Duration,
 ) {
     let counters = &shared.statistics.subscriptions;
-    let count_lost = |cursor: &mut Cursor, destination: &Destination, reason: &str| {
-        let lost = cursor.take_lost_points();
-        if lost > 0 {
-            counters.lost(lost);
-            tracing::warn!(destination = destination.name(), lost, "{reason}");
-        }
-    };
-    let (mut at, mut pause) = (0, RETRY_MIN);
+    let count_lost =
+        |cursor: &mut BacklogCursor, destination: &SubscriptionDestination, reason: &str| {
+            let lost = cursor.take_lost_points();
+            if lost > 0 {
+                counters.record_lost(lost);
+                tracing::warn!(destination = destination.name(), lost, "{reason}");
+            }
+        };
+    let (mut current_index, mut backoff) = (0, BACKOFF_MIN);
     loop {
         cursor.wait().await;
         let chunk = cursor.peek();
-        let destination = &mut destinations[at];
+        let destination = &mut destinations[current_index];
         let overflow =
             "points dropped: the backlog of a subscriber exceeds subscriptions.buffer_max_mb";
         count_lost(&mut cursor, destination, overflow);
         let Some(chunk) = chunk else { continue };
         let database = shared.engine.with_schema(|schema| {
             let database = schema.stored_database(&target.0);
-            database.map_or(&target.0, |own| &own.name).clone()
+            database.map_or(&target.0, |record| &record.name).clone()
         });
-        let named = (database, target.1.clone());
+        let current_target = (database, target.1.clone());
         match destination
-            .send(&named, chunk.lines.clone(), &chunk.passed)
+            .send(&current_target, chunk.lines.clone(), &chunk.delivered_by)
             .await
         {
             Ok(()) => {
                 cursor.advance(&chunk);
                 counters.points_written.add(chunk.points);
-                pause = RETRY_MIN;
+                backoff = BACKOFF_MIN;
             }
-            Err(Failure::Refused(reason)) => {
+            Err(DeliveryError::Rejected(reason)) => {
                 cursor.advance(&chunk);
                 counters.failures.add(1);
-                counters.lost(chunk.points);
+                counters.record_lost(chunk.points);
                 tracing::warn!(
                     destination = destination.name(),
                     points = chunk.points,
                     "subscriber rejected points: {reason}"
                 );
             }
-            Err(Failure::Temporary(reason)) => {
+            Err(DeliveryError::Temporary(reason)) => {
                 // The chunk would keep its page in memory during the backoff.
                 drop(chunk);
                 counters.failures.add(1);
@@ -217,9 +218,9 @@ async fn deliver(
                 let expired =
                     format!("subscriber unreachable for too long, points dropped: {reason}");
                 count_lost(&mut cursor, destination, &expired);
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(RETRY_MAX);
-                at = (at + 1) % destinations.len();
+                tokio::time::sleep(backoff).await;
+                backoff = (backoff * 2).min(BACKOFF_MAX);
+                current_index = (current_index + 1) % destinations.len();
             }
         }
     }

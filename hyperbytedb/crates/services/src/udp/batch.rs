@@ -7,23 +7,23 @@ use points::{Batch, FieldColumn, FieldType, Strings, Table, TagSet, Values};
 /// Collects points. Tables of the same measurement with the same fields are merged. Others stay separate, so that
 /// missing fields use no memory.
 #[derive(Debug, Default)]
-pub struct Collected {
-    tables: Vec<Collecting>,
+pub struct BatchBuilder {
+    tables: Vec<TableBuffer>,
     /// The index of each table by its shape.
-    index: HashMap<Shape, usize>,
+    index: HashMap<TableShape, usize>,
     points: usize,
 }
 
 /// The measurement and fields of a table.
-type Shape = (String, Vec<(String, FieldType)>);
+type TableShape = (String, Vec<(String, FieldType)>);
 
 #[derive(Debug)]
-struct Collecting {
+struct TableBuffer {
     table: Table,
     series: HashMap<TagSet, u32>,
 }
 
-impl Collected {
+impl BatchBuilder {
     /// The number of points collected so far.
     pub fn points(&self) -> usize {
         self.points
@@ -33,36 +33,36 @@ impl Collected {
     pub fn add(&mut self, batch: Batch) {
         for mut table in batch.tables {
             self.points += table.rows();
-            table.fields.sort_by(|a, b| key(a).cmp(&key(b)));
+            table.fields.sort_by(|a, b| field_key(a).cmp(&field_key(b)));
             let fields = table
                 .fields
                 .iter()
                 .map(|field| (field.name.clone(), field.field_type()));
             let shape = (table.measurement.clone(), fields.collect());
-            if let Some(place) = self.index.get(&shape) {
-                self.tables[*place].append(table);
+            if let Some(index) = self.index.get(&shape) {
+                self.tables[*index].append(table);
             } else {
                 self.index.insert(shape, self.tables.len());
-                self.tables.push(Collecting::new(table));
+                self.tables.push(TableBuffer::new(table));
             }
         }
     }
 
     /// Returns all points as one batch and resets the collection.
     pub fn take(&mut self) -> Batch {
-        let all = std::mem::take(self);
-        let tables = all.tables.into_iter().map(|collecting| collecting.table);
+        let builder = std::mem::take(self);
+        let tables = builder.tables.into_iter().map(|buffer| buffer.table);
         Batch {
             tables: tables.collect(),
         }
     }
 }
 
-fn key(field: &FieldColumn) -> (&str, FieldType) {
+fn field_key(field: &FieldColumn) -> (&str, FieldType) {
     (&field.name, field.field_type())
 }
 
-impl Collecting {
+impl TableBuffer {
     fn new(table: Table) -> Self {
         let series = table.series.iter().cloned().zip(0..).collect();
         Self { table, series }
@@ -70,54 +70,54 @@ impl Collecting {
 
     /// Appends a table of the same shape.
     fn append(&mut self, other: Table) {
-        let own = &mut self.table;
-        let mut places = Vec::with_capacity(other.series.len());
+        let table = &mut self.table;
+        let mut series_ids = Vec::with_capacity(other.series.len());
         for tags in other.series {
-            let next = u32::try_from(own.series.len()).unwrap_or(u32::MAX);
-            let place = *self.series.entry(tags).or_insert_with_key(|tags| {
-                own.series.push(tags.clone());
+            let next = u32::try_from(table.series.len()).unwrap_or(u32::MAX);
+            let series_id = *self.series.entry(tags).or_insert_with_key(|tags| {
+                table.series.push(tags.clone());
                 next
             });
-            places.push(place);
+            series_ids.push(series_id);
         }
-        let rows = own.times.len();
-        let more = other.times.len();
-        own.series_of_row.extend(
+        let rows = table.times.len();
+        let added_rows = other.times.len();
+        table.series_indexes.extend(
             other
-                .series_of_row
+                .series_indexes
                 .iter()
-                .map(|place| places[*place as usize]),
+                .map(|series_id| series_ids[*series_id as usize]),
         );
-        own.times.extend(other.times);
-        for (field, further) in own.fields.iter_mut().zip(other.fields) {
-            if field.present.is_some() || further.present.is_some() {
+        table.times.extend(other.times);
+        for (field, other_field) in table.fields.iter_mut().zip(other.fields) {
+            if field.present.is_some() || other_field.present.is_some() {
                 let present = field.present.get_or_insert_with(|| vec![true; rows]);
-                match further.present {
-                    Some(further) => present.extend(further),
-                    None => present.resize(rows + more, true),
+                match other_field.present {
+                    Some(other_present) => present.extend(other_present),
+                    None => present.resize(rows + added_rows, true),
                 }
             }
-            append_values(&mut field.values, further.values);
+            append_values(&mut field.values, other_field.values);
         }
     }
 }
 
 /// Appends values of the same type.
-fn append_values(own: &mut Values, other: Values) {
-    match (own, other) {
-        (Values::Float(own), Values::Float(other)) => own.extend(other),
-        (Values::Integer(own), Values::Integer(other)) => own.extend(other),
-        (Values::Unsigned(own), Values::Unsigned(other)) => own.extend(other),
-        (Values::Boolean(own), Values::Boolean(other)) => own.extend(other),
-        (Values::String(own), Values::String(other)) => append_strings(own, &other),
+fn append_values(target: &mut Values, other: Values) {
+    match (target, other) {
+        (Values::Float(target), Values::Float(other)) => target.extend(other),
+        (Values::Integer(target), Values::Integer(other)) => target.extend(other),
+        (Values::Unsigned(target), Values::Unsigned(other)) => target.extend(other),
+        (Values::Boolean(target), Values::Boolean(other)) => target.extend(other),
+        (Values::String(target), Values::String(other)) => append_strings(target, &other),
         // Tables of the same shape have the same types.
-        (own, other) => own.pad(own.len() + other.len()),
+        (target, other) => target.pad(target.len() + other.len()),
     }
 }
 
-fn append_strings(own: &mut Strings, other: &Strings) {
+fn append_strings(target: &mut Strings, other: &Strings) {
     for row in 0..other.len() {
-        own.push(other.get(row));
+        target.push(other.get(row));
     }
 }
 
@@ -129,7 +129,7 @@ mod tests {
 
     use super::*;
 
-    fn decoded(text: &str) -> Batch {
+    fn decode_batch(text: &str) -> Batch {
         let decoded = decode(text.as_bytes(), &DecodeOptions::default());
         assert_eq!(decoded.failed_lines, 0, "{text}");
         decoded.batch
@@ -140,10 +140,10 @@ mod tests {
         let mut lines = Vec::new();
         for table in &batch.tables {
             for row in 0..table.rows() {
-                let tags = &table.series[table.series_of_row[row] as usize];
+                let tags = &table.series[table.series_indexes[row] as usize];
                 let present = table.fields.iter().filter(|field| field.is_present(row));
                 let fields = present.map(|field| {
-                    let value = FieldValue::of(&field.values, row).unwrap();
+                    let value = FieldValue::from_column(&field.values, row).unwrap();
                     (field.name.as_str(), value)
                 });
                 let mut fields: Vec<_> = fields.collect();
@@ -159,16 +159,16 @@ mod tests {
     }
 
     #[test]
-    fn tables_of_one_shape_become_one() {
-        let mut collected = Collected::default();
-        collected.add(decoded("m,h=a v=1,w=\"x\" 1\nn v=1i 1"));
-        collected.add(decoded("m,h=b w=\"y\",v=2 2\nm,h=a v=3,w=\"z\" 3"));
-        assert_eq!(collected.points(), 4);
-        let batch = collected.take();
+    fn tables_with_same_shape_are_merged() {
+        let mut builder = BatchBuilder::default();
+        builder.add(decode_batch("m,h=a v=1,w=\"x\" 1\nn v=1i 1"));
+        builder.add(decode_batch("m,h=b w=\"y\",v=2 2\nm,h=a v=3,w=\"z\" 3"));
+        assert_eq!(builder.points(), 4);
+        let batch = builder.take();
         assert_eq!(batch.tables.len(), 2);
         assert_eq!(batch.tables[0].series.len(), 2);
-        assert_eq!(batch.tables[0].series_of_row, [0, 1, 0]);
-        assert_eq!(collected.points(), 0);
+        assert_eq!(batch.tables[0].series_indexes, [0, 1, 0]);
+        assert_eq!(builder.points(), 0);
     }
 
     fn line() -> impl Strategy<Value = String> {
@@ -188,19 +188,19 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_is_lost_or_added(packets in proptest::collection::vec(
+        fn batching_preserves_all_points(packets in proptest::collection::vec(
             proptest::collection::vec(line(), 1..6), 1..8))
         {
-            let mut collected = Collected::default();
+            let mut builder = BatchBuilder::default();
             let mut expected = Vec::new();
             for packet in &packets {
-                let batch = decoded(&packet.join("\n"));
+                let batch = decode_batch(&packet.join("\n"));
                 expected.extend(lines(&batch));
-                collected.add(batch);
+                builder.add(batch);
             }
             expected.sort();
-            prop_assert_eq!(collected.points(), expected.len());
-            prop_assert_eq!(lines(&collected.take()), expected);
+            prop_assert_eq!(builder.points(), expected.len());
+            prop_assert_eq!(lines(&builder.take()), expected);
         }
     }
 }

@@ -7,16 +7,16 @@ use std::time::Duration;
 use auth::Identity;
 use points::line_protocol::Precision;
 use points::{Batch, DecodeOptions, decode};
-use replication::Changes;
+use replication::SchemaChanger;
 use socket2::SockRef;
-use storage::{Change, Engine, OldNames};
+use storage::{Engine, OldNamePolicy, SchemaChange};
 use tokio::net::UdpSocket;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::batch::Collected;
+use super::batch::BatchBuilder;
 use crate::monitor::Statistics;
-use crate::write::{Destination, WriteError, WriteService};
+use crate::write::{WriteDestination, WriteError, WriteService};
 
 /// The largest possible UDP datagram.
 const DATAGRAM_BYTES_MAX: usize = 64 << 10;
@@ -25,7 +25,7 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 
 /// The settings of a UDP listener.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct UdpSettings {
     /// Address and port.
     pub address: String,
     /// The database for the points, created if it does not exist.
@@ -46,24 +46,24 @@ pub struct Settings {
 }
 
 /// A bound socket.
-pub struct Listener {
+pub struct UdpListener {
     socket: UdpSocket,
-    settings: Settings,
+    settings: UdpSettings,
     statistics: Arc<Statistics>,
 }
 
-impl Listener {
+impl UdpListener {
     /// Binds the socket and logs its address.
     ///
     /// # Errors
     /// When the address is not available, or the buffer size cannot be set.
-    pub async fn bind(settings: Settings, statistics: Arc<Statistics>) -> io::Result<Self> {
+    pub async fn bind(settings: UdpSettings, statistics: Arc<Statistics>) -> io::Result<Self> {
         let socket = UdpSocket::bind(&settings.address).await?;
         if settings.read_buffer_bytes > 0 {
             SockRef::from(&socket).set_recv_buffer_size(settings.read_buffer_bytes)?;
         }
         let address = socket.local_addr()?;
-        statistics.udp.bound(address);
+        statistics.udp.set_address(address);
         tracing::info!(
             "listening on udp://{address} for database {:?}",
             settings.database
@@ -79,78 +79,77 @@ impl Listener {
     pub async fn run(
         self,
         engine: Arc<Engine>,
-        changes: Changes,
+        changes: SchemaChanger,
         write: WriteService,
         mut stop: oneshot::Receiver<()>,
     ) {
         let (batches, pending) = mpsc::channel(self.settings.batches_pending.max(1));
-        let writer = Writer {
+        let writer = BatchWriter {
             database: self.settings.database.clone(),
             policy: self.settings.policy.clone(),
             engine: engine.clone(),
             changes,
             write,
             statistics: self.statistics.clone(),
-            ready: false,
+            database_exists: false,
         };
         let writer = tokio::spawn(writer.run(pending));
-        let mut receiver = Receiver {
+        let mut receiver = DatagramReceiver {
             listener: self,
             engine,
-            collected: Collected::default(),
-            collected_bytes: 0,
+            builder: BatchBuilder::default(),
+            batch_bytes: 0,
             batches,
         };
         let mut datagram = vec![0; DATAGRAM_BYTES_MAX];
-        let mut due = None;
+        let mut deadline = None;
         loop {
             tokio::select! {
                 _stopped = &mut stop => break,
-                () = until(due) => receiver.hand_on(),
+                () = sleep_until_deadline(deadline) => receiver.flush(),
                 received = receiver.listener.socket.recv(&mut datagram) => match received {
-                    Ok(length) => receiver.take(&datagram[..length]),
-                    Err(error) => receiver.failed(&error).await,
+                    Ok(length) => receiver.add_datagram(&datagram[..length]),
+                    Err(error) => receiver.handle_error(&error).await,
                 },
             }
-            due = match receiver.collected.points() {
+            deadline = match receiver.builder.points() {
                 0 => None,
-                _ => {
-                    due.or_else(|| Some(Instant::now() + receiver.listener.settings.batch_timeout))
-                }
+                _ => deadline
+                    .or_else(|| Some(Instant::now() + receiver.listener.settings.batch_timeout)),
             };
         }
         // Datagrams in the socket's buffer were sent before the stop.
         while let Ok(length) = receiver.listener.socket.try_recv(&mut datagram) {
-            receiver.take(&datagram[..length]);
+            receiver.add_datagram(&datagram[..length]);
         }
-        receiver.end().await;
+        receiver.finish().await;
         if let Err(error) = writer.await {
             tracing::warn!(%error, "UDP: writer stopped unexpectedly");
         }
     }
 }
 
-/// Sleeps until `due`, or for ever without one.
-async fn until(due: Option<Instant>) {
-    match due {
-        Some(due) => tokio::time::sleep_until(due).await,
+/// Sleeps until `deadline`, or for ever without one.
+async fn sleep_until_deadline(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
         None => std::future::pending().await,
     }
 }
 
 /// Combines datagrams into batches.
-struct Receiver {
-    listener: Listener,
+struct DatagramReceiver {
+    listener: UdpListener,
     engine: Arc<Engine>,
-    collected: Collected,
+    builder: BatchBuilder,
     /// The size of the datagrams in the current batch.
-    collected_bytes: usize,
+    batch_bytes: usize,
     batches: mpsc::Sender<Batch>,
 }
 
-impl Receiver {
+impl DatagramReceiver {
     /// Decodes a datagram. Lines that cannot be parsed are counted and skipped.
-    fn take(&mut self, datagram: &[u8]) {
+    fn add_datagram(&mut self, datagram: &[u8]) {
         let settings = &self.listener.settings;
         let counters = &self.listener.statistics.udp;
         counters.bytes_received.add(datagram.len() as u64);
@@ -160,7 +159,7 @@ impl Receiver {
                 precision: settings.precision,
                 default_time_ns: self.engine.now_ns(),
                 max_points: usize::MAX,
-                unsigned: settings.unsigned,
+                allow_unsigned: settings.unsigned,
             },
         );
         counters.points_received.add(decoded.points as u64);
@@ -169,38 +168,38 @@ impl Receiver {
             counters.parse_failed.add(decoded.failed_lines as u64);
             tracing::debug!(error = text, "UDP: invalid lines skipped");
         }
-        self.collected.add(decoded.batch);
-        self.collected_bytes += datagram.len();
-        let full = self.collected.points() >= self.listener.settings.batch_points;
-        if full || self.collected_bytes >= BATCH_BYTES_MAX {
-            self.hand_on();
+        self.builder.add(decoded.batch);
+        self.batch_bytes += datagram.len();
+        let full = self.builder.points() >= self.listener.settings.batch_points;
+        if full || self.batch_bytes >= BATCH_BYTES_MAX {
+            self.flush();
         }
     }
 
     /// Passes the batch to the writer, or drops it if too many are waiting, because the socket must not wait for the
     /// disk.
-    fn hand_on(&mut self) {
-        self.collected_bytes = 0;
-        let batch = self.collected.take();
+    fn flush(&mut self) {
+        self.batch_bytes = 0;
+        let batch = self.builder.take();
         if batch.rows() == 0 {
             return;
         }
         let waiting = &self.listener.statistics.udp.batches_waiting;
         waiting.add(1);
-        if let Err(refused) = self.batches.try_send(batch) {
-            waiting.end();
-            self.dropped(refused.into_inner().rows());
+        if let Err(error) = self.batches.try_send(batch) {
+            waiting.decrement();
+            self.record_dropped(error.into_inner().rows());
         }
     }
 
-    fn dropped(&self, points: usize) {
+    fn record_dropped(&self, points: usize) {
         let counters = &self.listener.statistics.udp;
         counters.points_dropped.add(points as u64);
         counters.batches_failed.add(1);
         tracing::warn!(points, "UDP: points dropped, the storage engine is behind");
     }
 
-    async fn failed(&self, error: &io::Error) {
+    async fn handle_error(&self, error: &io::Error) {
         self.listener.statistics.udp.read_failed.add(1);
         tracing::warn!(%error, "UDP: receive failed");
         // Avoids a busy loop if the error persists.
@@ -208,48 +207,49 @@ impl Receiver {
     }
 
     /// Waits until there is room for the last batch.
-    async fn end(mut self) {
-        let batch = self.collected.take();
+    async fn finish(mut self) {
+        let batch = self.builder.take();
         if batch.rows() == 0 {
             return;
         }
         let waiting = &self.listener.statistics.udp.batches_waiting;
         waiting.add(1);
-        if let Err(refused) = self.batches.send(batch).await {
-            waiting.end();
-            self.dropped(refused.0.rows());
+        if let Err(error) = self.batches.send(batch).await {
+            waiting.decrement();
+            self.record_dropped(error.0.rows());
         }
     }
 }
 
 /// Stores batches one after another.
-struct Writer {
+struct BatchWriter {
     database: String,
     policy: Option<String>,
     engine: Arc<Engine>,
     /// Creates the database.
-    changes: Changes,
+    changes: SchemaChanger,
     write: WriteService,
     statistics: Arc<Statistics>,
     /// The database is assumed to exist.
-    ready: bool,
+    database_exists: bool,
 }
 
-impl Writer {
+impl BatchWriter {
     async fn run(mut self, mut batches: mpsc::Receiver<Batch>) {
         while let Some(batch) = batches.recv().await {
-            self.statistics.udp.batches_waiting.end();
+            self.statistics.udp.batches_waiting.decrement();
             let points = batch.rows() as u64;
-            let stored = match self.prepare().await {
+            let result = match self.ensure_database().await {
                 Ok(()) => {
                     let (database, policy) = (self.database.clone(), self.policy.clone());
-                    let destination = Destination::new(database, policy, OldNames::Forward);
+                    let destination =
+                        WriteDestination::new(database, policy, OldNamePolicy::Forward);
                     self.write.store(Identity::Server, destination, batch).await
                 }
                 Err(error) => Err(error),
             };
             let counters = &self.statistics.udp;
-            match stored {
+            match result {
                 Ok(()) => {
                     counters.batches_written.add(1);
                     counters.points_written.add(points);
@@ -266,7 +266,7 @@ impl Writer {
                 }
                 Err(error) => {
                     // The database may have been dropped.
-                    self.ready = false;
+                    self.database_exists = false;
                     counters.batches_failed.add(1);
                     counters.points_dropped.add(points);
                     tracing::warn!(%error, points, "UDP: batch not stored");
@@ -276,15 +276,15 @@ impl Writer {
     }
 
     /// Creates the database before the first batch.
-    async fn prepare(&mut self) -> Result<(), WriteError> {
-        if !self.ready {
+    async fn ensure_database(&mut self) -> Result<(), WriteError> {
+        if !self.database_exists {
             let (changes, name) = (self.changes.clone(), self.database.clone());
             if self.engine.write_target(&name).is_err() {
-                let create = Change::CreateDatabase { name, policy: None };
-                let created = tokio::task::spawn_blocking(move || changes.make(&create));
+                let create = SchemaChange::CreateDatabase { name, policy: None };
+                let created = tokio::task::spawn_blocking(move || changes.apply(&create));
                 created.await.map_err(|_| WriteError::Interrupted)??;
             }
-            self.ready = true;
+            self.database_exists = true;
         }
         Ok(())
     }

@@ -1,22 +1,22 @@
 //! Resolves the database that a write names, and authorizes the write for that database under the same lock.
 
 use auth::{Identity, may_write};
-use storage::{DatabasePin, MeasurementNames, OldNames, Schema, WriteOptions};
+use storage::{DatabasePin, MeasurementNames, OldNamePolicy, Schema, WriteOptions};
 
 use super::error::WriteError;
 
 /// Where the points of a write go.
 #[derive(Debug, Clone)]
-pub struct Destination {
+pub struct WriteDestination {
     pub database: String,
     pub policy: Option<String>,
     pub options: WriteOptions,
 }
 
-impl Destination {
+impl WriteDestination {
     /// A destination whose names are resolved when the points are stored.
     #[must_use]
-    pub fn new(database: String, policy: Option<String>, old_names: OldNames) -> Self {
+    pub fn new(database: String, policy: Option<String>, old_names: OldNamePolicy) -> Self {
         Self {
             database,
             policy,
@@ -30,7 +30,7 @@ impl Destination {
     /// The target of `SELECT … INTO`: exactly one database, and no forwarding.
     #[must_use]
     pub fn pinned(pin: DatabasePin, policy: Option<String>) -> Self {
-        let mut destination = Self::new(pin.name.clone(), policy, OldNames::Reject);
+        let mut destination = Self::new(pin.name.clone(), policy, OldNamePolicy::Reject);
         destination.options.pin = Some(pin);
         destination
     }
@@ -45,14 +45,14 @@ impl Destination {
         schema: &Schema,
         now_ns: i64,
     ) -> Result<(), WriteError> {
-        let rejects_old_names = self.options.old_names == OldNames::Reject;
+        let rejects_old_names = self.options.old_names == OldNamePolicy::Reject;
         let identity = identity.refreshed(schema);
         if identity.is_admin() && !rejects_old_names {
             return Ok(());
         }
         let target = schema.write_target(&self.database, now_ns);
         let current = target.map_or(self.database.as_str(), |database| &database.name);
-        if !identity.writes(current) {
+        if !identity.can_write(current) {
             // The error must not reveal the new name.
             may_write(&identity, &self.database)?;
             may_write(&identity, current)?;
@@ -68,7 +68,8 @@ impl Destination {
     pub(super) fn forwarding(&self, schema: &Schema, now_ns: i64) -> Option<MeasurementNames> {
         let database = schema.write_target(&self.database, now_ns).ok()?;
         let names = &database.measurement_names;
-        (self.options.old_names == OldNames::Forward && !names.is_empty()).then(|| names.clone())
+        (self.options.old_names == OldNamePolicy::Forward && !names.is_empty())
+            .then(|| names.clone())
     }
 }
 
@@ -76,12 +77,12 @@ impl Destination {
 ///
 /// # Errors
 /// When it has used an old one.
-pub fn check_current_name(given: &str, current: &str) -> Result<(), WriteError> {
-    if given == current {
+pub fn check_current_name(requested: &str, current: &str) -> Result<(), WriteError> {
+    if requested == current {
         return Ok(());
     }
     Err(WriteError::OldName {
-        old: given.to_string(),
+        old: requested.to_string(),
         new: current.to_string(),
     })
 }

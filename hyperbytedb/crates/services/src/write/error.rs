@@ -2,7 +2,7 @@
 
 use auth::Forbidden;
 use points::line_protocol::InvalidPrecision;
-use replication::FeedError;
+use replication::ReplicationError;
 use storage::StorageError;
 
 /// The reason why a write was refused, fully or partially.
@@ -23,14 +23,14 @@ pub enum WriteError {
     Consistency,
     /// No line could be parsed.
     #[error("{reason}")]
-    Parse { reason: String, refused: usize },
+    Parse { reason: String, rejected: usize },
     /// Some points were stored, others refused. `refused` counts all refused points, `dropped` only those that InfluxDB
     /// counts.
     #[error("partial write: {reason} dropped={dropped}")]
     Partial {
         reason: String,
         dropped: usize,
-        refused: usize,
+        rejected: usize,
     },
     #[error(
         "the request has more than {0} points (server.max_points_per_request); send smaller batches"
@@ -39,7 +39,7 @@ pub enum WriteError {
     #[error("{0}")]
     Storage(#[from] StorageError),
     #[error("{0}")]
-    Feed(#[from] FeedError),
+    Replication(#[from] ReplicationError),
     #[error("the write was interrupted; its outcome is unknown")]
     Interrupted,
 }

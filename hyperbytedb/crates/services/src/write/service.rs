@@ -6,18 +6,18 @@ use std::time::Instant;
 
 use auth::{Forbidden, Identity, may_write};
 use bytes::Bytes;
-use http_server::detach::Outlive;
-use http_server::layers::Guarded;
+use http_server::detach::DetachOnDrop;
+use http_server::layers::Authorizable;
 use points::Batch;
 use points::columnar::{self, ColumnarError, ColumnarOptions};
-use points::line_protocol::{DecodeOptions, Decoded, Precision, decode_with_aliases};
-use replication::{Cluster, Level};
-use storage::{Engine, MeasurementNames, MigratedWrite, OldNames, Origin, WriteReport};
+use points::line_protocol::{DecodeOptions, DecodeResult, Precision, decode_with_aliases};
+use replication::{Cluster, ConsistencyLevel};
+use storage::{Engine, MeasurementNames, MigratedWrite, OldNamePolicy, WriteOrigin, WriteReport};
 use tokio::runtime::Handle;
 use tower::Service;
 use tracing::Instrument;
 
-use super::destination::Destination;
+use super::destination::WriteDestination;
 use super::error::WriteError;
 use crate::monitor::{Statistics, metrics};
 use crate::subscriber::Subscriber;
@@ -30,18 +30,18 @@ const LARGE_BODY_BYTES: usize = 64 << 10;
 pub struct WriteRequest {
     pub identity: Identity,
     /// The origin of the points. Those that an authenticated peer has already accepted are not replicated further.
-    pub origin: Origin,
-    /// The header [`PASSED`](crate::subscriber::PASSED): the servers that have already delivered this write to
+    pub origin: WriteOrigin,
+    /// The header [`PASSED_HEADER`](crate::subscriber::PASSED_HEADER): the servers that have already delivered this write to
     /// subscribers.
-    pub passed: String,
+    pub delivered_by: String,
     pub database: String,
     pub policy: Option<String>,
-    pub old_names: OldNames,
+    pub old_names: OldNamePolicy,
     /// Set for points of the server that is being migrated.
     pub migrated: Option<MigratedWrite>,
     pub precision: Precision,
     /// The number of nodes that must store the write.
-    pub level: Level,
+    pub level: ConsistencyLevel,
     pub format: BodyFormat,
     pub body: Bytes,
 }
@@ -57,8 +57,8 @@ pub enum BodyFormat {
     Rows,
 }
 
-impl Guarded for WriteRequest {
-    type Refusal = Forbidden;
+impl Authorizable for WriteRequest {
+    type Rejection = Forbidden;
 
     fn check(&self) -> Result<(), Forbidden> {
         may_write(&self.identity, &self.database)
@@ -73,22 +73,22 @@ impl Consistency {
     ///
     /// # Errors
     /// When InfluxDB does not know the level.
-    pub fn check(level: &str) -> Result<Level, WriteError> {
+    pub fn parse(level: &str) -> Result<ConsistencyLevel, WriteError> {
         match level.to_ascii_lowercase().as_str() {
-            "" => Ok(Level::Configured),
-            "any" | "one" => Ok(Level::One),
-            "quorum" => Ok(Level::Quorum),
-            "all" => Ok(Level::All),
+            "" => Ok(ConsistencyLevel::Configured),
+            "any" | "one" => Ok(ConsistencyLevel::One),
+            "quorum" => Ok(ConsistencyLevel::Quorum),
+            "all" => Ok(ConsistencyLevel::All),
             _ => Err(WriteError::Consistency),
         }
     }
 }
 
 #[derive(Clone)]
-pub struct WriteService(Arc<Shared>);
+pub struct WriteService(Arc<WriteState>);
 
 /// The state shared by all writes.
-struct Shared {
+struct WriteState {
     engine: Arc<Engine>,
     /// `None` for a standalone node.
     cluster: Option<Arc<Cluster>>,
@@ -97,7 +97,7 @@ struct Shared {
     subscriber: Subscriber,
     statistics: Arc<Statistics>,
     /// Looked up by the first write, when a recorder is installed.
-    measured: OnceLock<metrics::Writes>,
+    write_metrics: OnceLock<metrics::WriteMetrics>,
 }
 
 impl WriteService {
@@ -110,7 +110,7 @@ impl WriteService {
         unsigned: bool,
         (subscriber, statistics): (Subscriber, Arc<Statistics>),
     ) -> Self {
-        Self(Arc::new(Shared {
+        Self(Arc::new(WriteState {
             engine,
             cluster,
             points_max: if points_max == 0 {
@@ -121,7 +121,7 @@ impl WriteService {
             unsigned,
             subscriber,
             statistics,
-            measured: OnceLock::new(),
+            write_metrics: OnceLock::new(),
         }))
     }
 
@@ -138,38 +138,42 @@ impl WriteService {
     pub async fn store(
         &self,
         identity: Identity,
-        mut destination: Destination,
+        mut destination: WriteDestination,
         batch: Batch,
     ) -> Result<(), WriteError> {
         let shared = self.0.clone();
         // A separate task, so that a panic does not end a caller that stores many batches.
-        let stored = tokio::spawn(async move {
+        let task = tokio::spawn(async move {
             shared
-                .resolve(&identity, &mut destination, Origin::Local)
+                .resolve(&identity, &mut destination, WriteOrigin::Local)
                 .await?;
-            let stored = shared
-                .engine_write(destination, batch, Origin::Local, "")
+            let report = shared
+                .engine_write(destination, batch, WriteOrigin::Local, "")
                 .await?;
             if let Some(cluster) = &shared.cluster {
                 cluster
-                    .wait_for_nodes(stored.position, Level::Configured)
+                    .wait_for_nodes(report.position, ConsistencyLevel::Configured)
                     .await?;
             }
-            Ok::<_, WriteError>(stored)
+            Ok::<_, WriteError>(report)
         });
-        let stored = stored.await.unwrap_or(Err(WriteError::Interrupted))?;
-        dropped_by(&stored, 0)
+        let report = task.await.unwrap_or(Err(WriteError::Interrupted))?;
+        check_dropped(&report, 0)
     }
 }
 
-impl Shared {
+impl WriteState {
     /// Fetches the schema from the cluster if this node does not know the database or policy, since another node may
     /// have created it.
-    async fn know(&self, database: &str, policy: Option<&str>) -> Result<(), WriteError> {
+    async fn ensure_schema_known(
+        &self,
+        database: &str,
+        policy: Option<&str>,
+    ) -> Result<(), WriteError> {
         let Some(cluster) = &self.cluster else {
             return Ok(());
         };
-        cluster.wait_for_time().await;
+        cluster.wait_for_cluster_time().await;
         cluster.wait_for_first_catch_up().await;
         let is_known = self.engine.with_schema(|schema| {
             let database = schema.write_target(database, self.engine.now_ns());
@@ -185,45 +189,46 @@ impl Shared {
     async fn resolve(
         &self,
         identity: &Identity,
-        destination: &mut Destination,
-        origin: Origin,
+        destination: &mut WriteDestination,
+        origin: WriteOrigin,
     ) -> Result<Option<MeasurementNames>, WriteError> {
         if let Some(cluster) = self.cluster.as_ref().filter(|_| is_new(origin)) {
             cluster.check_member()?;
         }
-        self.know(&destination.database, destination.policy.as_deref())
+        self.ensure_schema_known(&destination.database, destination.policy.as_deref())
             .await?;
         let now_ns = self.engine.now_ns();
         self.engine.with_schema(|schema| {
             destination.authorize(identity, schema, now_ns)?;
             // Imports and migrations use their names literally, without forwarding.
             let forwarding = destination.forwarding(schema, now_ns);
-            Ok(forwarding
-                .filter(|_| origin != Origin::Imported && destination.options.migrated.is_none()))
+            Ok(forwarding.filter(|_| {
+                origin != WriteOrigin::Imported && destination.options.migrated.is_none()
+            }))
         })
     }
 
     async fn engine_write(
         &self,
-        destination: Destination,
+        destination: WriteDestination,
         batch: Batch,
-        origin: Origin,
-        passed: &str,
+        origin: WriteOrigin,
+        delivered_by: &str,
     ) -> Result<WriteReport, WriteError> {
-        let Destination {
+        let WriteDestination {
             database,
             policy,
             options,
         } = destination;
         // Only the node that accepted a point delivers it. For a copy, that was the server that is being migrated.
         let subscribed = match origin {
-            Origin::Local if options.migrated.is_none() => {
+            WriteOrigin::Local if options.migrated.is_none() => {
                 self.subscriber
-                    .subscribed(&database, policy.as_deref(), passed)
+                    .subscribed_target(&database, policy.as_deref(), delivered_by)
             }
             _ => None,
         };
-        let stored = self
+        let result = self
             .engine
             .write(storage::WriteRequest {
                 database,
@@ -234,15 +239,15 @@ impl Shared {
                 options,
             })
             .await;
-        match stored {
+        match result {
             Ok(report) => {
                 if let (Some(target), Some(batch)) = (&subscribed, &report.stored) {
-                    self.subscriber.publish(target, batch, passed);
+                    self.subscriber.publish(target, batch, delivered_by);
                 }
                 self.statistics.points_written.add(report.rows as u64);
                 self.statistics
                     .points_dropped
-                    .add(report.dropped.all() as u64);
+                    .add(report.dropped.total() as u64);
                 Ok(report)
             }
             Err(error) => {
@@ -256,7 +261,7 @@ impl Shared {
         &self,
         request: &WriteRequest,
         forwarding: Option<&MeasurementNames>,
-    ) -> Result<Decoded, WriteError> {
+    ) -> Result<DecodeResult, WriteError> {
         let now_ns = self.engine.now_ns();
         let aliases = |name: &str| forwarding?.forwarded(name, now_ns).map(str::to_string);
         let default_time_ns = request.precision.truncate(now_ns);
@@ -264,7 +269,7 @@ impl Shared {
             precision: request.precision,
             default_time_ns,
             max_points: self.points_max,
-            unsigned: self.unsigned || request.origin == Origin::Imported,
+            allow_unsigned: self.unsigned || request.origin == WriteOrigin::Imported,
         };
         let batch = match request.format {
             BodyFormat::LineProtocol => {
@@ -272,7 +277,7 @@ impl Shared {
                     precision: request.precision,
                     default_time_ns,
                     max_points: self.points_max,
-                    unsigned: self.unsigned || request.migrated.is_some(),
+                    allow_unsigned: self.unsigned || request.migrated.is_some(),
                 };
                 return Ok(decode_with_aliases(&request.body, &options, &aliases));
             }
@@ -280,23 +285,24 @@ impl Shared {
             BodyFormat::Rows => columnar::decode_rows(&request.body, &columnar, &aliases),
         };
         let batch = batch.map_err(|error| match error {
-            ColumnarError::TooManyPoints(most) => WriteError::TooManyPoints(most),
+            ColumnarError::TooManyPoints(limit) => WriteError::TooManyPoints(limit),
             malformed => WriteError::Parse {
                 reason: malformed.to_string(),
-                refused: 1,
+                rejected: 1,
             },
         })?;
-        Ok(Decoded {
+        Ok(DecodeResult {
             points: batch.rows(),
             batch,
-            ..Decoded::default()
+            ..DecodeResult::default()
         })
     }
 
     async fn write(&self, mut request: WriteRequest) -> Result<(), WriteError> {
         self.statistics.write_bytes.add(request.body.len() as u64);
         let database = std::mem::take(&mut request.database);
-        let mut destination = Destination::new(database, request.policy.take(), request.old_names);
+        let mut destination =
+            WriteDestination::new(database, request.policy.take(), request.old_names);
         destination.options.migrated = request.migrated;
         let forwarding = self
             .resolve(&request.identity, &mut destination, request.origin)
@@ -308,65 +314,65 @@ impl Shared {
         }
         if decoded.points == 0 {
             return match decoded.failed_lines {
-                0 => report(&decoded, None),
-                refused => Err(WriteError::Parse {
+                0 => write_result(&decoded, None),
+                rejected => Err(WriteError::Parse {
                     reason: decoded.error_text().unwrap_or_default(),
-                    refused,
+                    rejected,
                 }),
             };
         }
         let batch = std::mem::take(&mut decoded.batch);
         let stored = self
-            .engine_write(destination, batch, request.origin, &request.passed)
+            .engine_write(destination, batch, request.origin, &request.delivered_by)
             .await?;
         if let Some(cluster) = self.cluster.as_ref().filter(|_| is_new(request.origin)) {
             cluster
                 .wait_for_nodes(stored.position, request.level)
                 .await?;
         }
-        report(&decoded, Some(&stored))
+        write_result(&decoded, Some(&stored))
     }
 }
 
 /// Returns true if no node of the cluster has the points yet.
-fn is_new(origin: Origin) -> bool {
-    matches!(origin, Origin::Local | Origin::Imported)
+fn is_new(origin: WriteOrigin) -> bool {
+    matches!(origin, WriteOrigin::Local | WriteOrigin::Imported)
 }
 
 /// InfluxDB's result for a write that was not refused as a whole. Points that could not be stored take precedence over
 /// lines that could not be parsed.
-fn report(decoded: &Decoded, stored: Option<&WriteReport>) -> Result<(), WriteError> {
-    let unread = decoded.failed_lines + decoded.dropped.points;
-    let refused = unread + stored.map_or(0, |report| report.dropped.all());
+fn write_result(decoded: &DecodeResult, stored: Option<&WriteReport>) -> Result<(), WriteError> {
+    let undecoded = decoded.failed_lines + decoded.dropped.points;
+    let rejected = undecoded + stored.map_or(0, |report| report.dropped.total());
     if decoded.dropped.points > 0 {
-        let stored = stored.map_or(0, |report| report.dropped.points);
+        let dropped_by_engine = stored.map_or(0, |report| report.dropped.points);
         return Err(WriteError::Partial {
             reason: decoded.dropped.reason.clone().unwrap_or_default(),
-            dropped: decoded.dropped.points + stored,
-            refused,
+            dropped: decoded.dropped.points + dropped_by_engine,
+            rejected,
         });
     }
     if let Some(report) = stored {
-        dropped_by(report, unread)?;
+        check_dropped(report, undecoded)?;
     }
     if decoded.failed_lines > 0 {
         return Err(WriteError::Partial {
             reason: decoded.error_text().unwrap_or_default(),
             dropped: 0,
-            refused,
+            rejected,
         });
     }
     Ok(())
 }
 
-/// The result for points that the engine dropped. `unread` counts the lines that never reached the engine.
-fn dropped_by(report: &WriteReport, unread: usize) -> Result<(), WriteError> {
-    match report.dropped.told() {
+/// The result for points that the engine dropped. `undecoded` counts the lines that never reached the engine.
+fn check_dropped(report: &WriteReport, undecoded: usize) -> Result<(), WriteError> {
+    match report.dropped.client_report() {
         None => Ok(()),
         Some((reason, dropped)) => Err(WriteError::Partial {
             reason: reason.to_string(),
             dropped,
-            refused: unread + report.dropped.all(),
+            rejected: undecoded + report.dropped.total(),
         }),
     }
 }
@@ -375,7 +381,7 @@ impl Service<WriteRequest> for WriteService {
     type Response = ();
     type Error = WriteError;
     /// The write continues when its client disconnects.
-    type Future = Outlive<Result<(), WriteError>>;
+    type Future = DetachOnDrop<Result<(), WriteError>>;
 
     fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), WriteError>> {
         Poll::Ready(Ok(()))
@@ -385,18 +391,20 @@ impl Service<WriteRequest> for WriteService {
         let shared = self.0.clone();
         let (bytes, started) = (request.body.len(), Instant::now());
         let span = tracing::debug_span!("write", bytes = bytes as i64);
-        Outlive::new(async move {
-            let written = if bytes >= LARGE_BODY_BYTES {
+        DetachOnDrop::new(async move {
+            let result = if bytes >= LARGE_BODY_BYTES {
                 let (runtime, shared) = (Handle::current(), shared.clone());
                 let write = async move { shared.write(request).await }.instrument(span);
-                let written = tokio::task::spawn_blocking(move || runtime.block_on(write));
-                written.await.unwrap_or(Err(WriteError::Interrupted))
+                let task = tokio::task::spawn_blocking(move || runtime.block_on(write));
+                task.await.unwrap_or(Err(WriteError::Interrupted))
             } else {
                 shared.write(request).instrument(span).await
             };
-            let measured = shared.measured.get_or_init(metrics::Writes::find);
-            measured.ended(bytes, started.elapsed());
-            written
+            let write_metrics = shared
+                .write_metrics
+                .get_or_init(metrics::WriteMetrics::register);
+            write_metrics.record(bytes, started.elapsed());
+            result
         })
     }
 }

@@ -7,20 +7,20 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use points::calendar::HOUR_NS;
 
-use super::spans::{Span, spans};
-use super::{Compared, time_of};
-use crate::digest::cache::{DigestCache, Sums};
-use crate::digest::{Digest, hash_of_field, hash_of_series, hours_of, visit_sums};
+use super::spans::{HourSpan, split_into_spans};
+use super::{TableSnapshot, hours_to_time_range};
+use crate::digest::cache::{DigestCache, SpanDigests};
+use crate::digest::{Digest, field_hash, hour_range, series_hash, visit_hourly_digests};
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
 /// The number of most recent hours whose digests are cached one by one, since their files still change.
-const HOURS_KEPT: i64 = 48;
+const RECENT_HOURS_CACHED: i64 = 48;
 /// The maximum number of hours with rows in memory that are listed. A measurement with more counts as busy at all
 /// times.
-const BUSY_MAX: usize = 64;
+const MAX_BUSY_HOURS: usize = 64;
 
 /// A request for the digests of a measurement.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,30 +30,30 @@ pub struct DigestQuery {
     /// The length of a cell in hours; 0 puts everything into one cell.
     pub cell_hours: i64,
     /// Hours that are left out.
-    pub without: Vec<i64>,
+    pub excluded_hours: Vec<i64>,
 }
 
 /// A range of a measurement's time with its digest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Cell {
+pub struct DigestCell {
     /// The first hour of the cell, or of the query if there is a single cell.
     pub hour: i64,
     pub digest: Digest,
 }
 
 /// The digests of the cells that have values, in the order of time.
-pub(crate) fn cells(
-    compared: &Compared<'_>,
+pub(crate) fn digest_cells(
+    snapshot: &TableSnapshot<'_>,
     cache: &DigestCache,
     query: &DigestQuery,
-) -> Result<Vec<Cell>> {
-    let files: Vec<(i64, i64)> = compared.files.iter().map(|file| hours_of(file)).collect();
-    let cell_of = |hour: i64| match query.cell_hours {
+) -> Result<Vec<DigestCell>> {
+    let file_hours: Vec<(i64, i64)> = snapshot.files.iter().map(|file| hour_range(file)).collect();
+    let cell_start = |hour: i64| match query.cell_hours {
         0 => query.hours.0,
         length => hour.div_euclid(length) * length,
     };
-    let mut sums: BTreeMap<i64, Digest> = BTreeMap::new();
-    for span in spans(&files) {
+    let mut digests: BTreeMap<i64, Digest> = BTreeMap::new();
+    for span in split_into_spans(&file_hours) {
         let hours = (
             span.hours.0.max(query.hours.0),
             span.hours.1.min(query.hours.1),
@@ -62,135 +62,146 @@ pub(crate) fn cells(
             continue;
         }
         let is_within = |hour: &i64| hours.0 <= *hour && *hour <= hours.1;
-        let is_left_out = |hour: i64| query.without.contains(&hour);
-        let is_one = cell_of(hours.0) == cell_of(hours.1)
+        let is_excluded = |hour: i64| query.excluded_hours.contains(&hour);
+        let is_single_cell = cell_start(hours.0) == cell_start(hours.1)
             && hours == span.hours
-            && !query.without.iter().any(&is_within);
-        let found = sums_of(compared, cache, &span, hours, !is_one)?;
-        match &found.hours {
-            Some(by_hour) if !is_one => {
-                let counted = by_hour.iter();
-                let counted = counted.filter(|(hour, _)| is_within(hour) && !is_left_out(*hour));
-                for (hour, digest) in counted {
-                    sums.entry(cell_of(*hour)).or_default().add(*digest);
+            && !query.excluded_hours.iter().any(&is_within);
+        let span_digest = span_digests(snapshot, cache, &span, hours, !is_single_cell)?;
+        match &span_digest.hours {
+            Some(by_hour) if !is_single_cell => {
+                let included = by_hour.iter();
+                let included = included.filter(|(hour, _)| is_within(hour) && !is_excluded(*hour));
+                for (hour, digest) in included {
+                    digests.entry(cell_start(*hour)).or_default().add(*digest);
                 }
             }
-            _ => sums.entry(cell_of(hours.0)).or_default().add(found.total),
+            _ => digests
+                .entry(cell_start(hours.0))
+                .or_default()
+                .add(span_digest.total),
         }
     }
-    let counted = sums.into_iter().filter(|(_, digest)| digest.values > 0);
-    Ok(counted
-        .map(|(hour, digest)| Cell { hour, digest })
+    let non_empty = digests.into_iter().filter(|(_, digest)| digest.values > 0);
+    Ok(non_empty
+        .map(|(hour, digest)| DigestCell { hour, digest })
         .collect())
 }
 
 /// The digests of some hours of a span, from the cache or from the files.
-fn sums_of(
-    compared: &Compared<'_>,
+fn span_digests(
+    snapshot: &TableSnapshot<'_>,
     cache: &DigestCache,
-    span: &Span,
+    span: &HourSpan,
     hours: (i64, i64),
     by_hour: bool,
-) -> Result<Sums> {
-    let files = span.files.iter().map(|file| compared.files[*file].clone());
+) -> Result<SpanDigests> {
+    let files = span.files.iter().map(|file| snapshot.files[*file].clone());
     let files: Vec<Arc<FileHandle>> = files.collect();
-    let key = key_of(compared, &files, span.hours);
-    if let Some(held) = cache.get(key)
-        && (!by_hour || held.hours.is_some())
+    let key = cache_key(snapshot, &files, span.hours);
+    if let Some(cached) = cache.get(key)
+        && (!by_hour || cached.hours.is_some())
     {
-        return Ok(held);
+        return Ok(cached);
     }
     // A file that has its hours to itself.
-    let alone = match files.as_slice() {
-        [file] if span.hours == hours_of(file) => Some(file),
+    let sole_file = match files.as_slice() {
+        [file] if span.hours == hour_range(file) => Some(file),
         _ => None,
     };
-    let kept = alone.map(|file| compared.kept_sums(file)).transpose()?;
+    let stored = sole_file
+        .map(|file| snapshot.load_digests(file))
+        .transpose()?;
     // Stored digests do not reveal later corruption on disk; S3 verifies its own data.
-    let is_away = |file: &Arc<FileHandle>| compared.state.data.is_away(file);
-    if kept.as_ref().is_none_or(Option::is_none) || !files.iter().all(is_away) {
-        compared.verify(&files)?;
+    let is_evicted = |file: &Arc<FileHandle>| snapshot.state.data.is_evicted(file);
+    if stored.as_ref().is_none_or(Option::is_none) || !files.iter().all(is_evicted) {
+        snapshot.verify(&files)?;
     }
-    let found = match kept.flatten() {
-        Some(kept) => kept,
+    let hourly = match stored.flatten() {
+        Some(stored) => stored,
         None => {
-            let found: Vec<_> = read_sums(compared, &files, hours)?.into_iter().collect();
-            if let Some(file) = alone.filter(|_| hours == span.hours) {
-                compared.keep_sums(file, &found)?;
+            let hourly: Vec<_> = compute_digests(snapshot, &files, hours)?
+                .into_iter()
+                .collect();
+            if let Some(file) = sole_file.filter(|_| hours == span.hours) {
+                snapshot.store_digests(file, &hourly)?;
             }
-            found
+            hourly
         }
     };
     let mut total = Digest::default();
-    found.iter().for_each(|(_, digest)| total.add(*digest));
-    let found = Sums {
+    hourly.iter().for_each(|(_, digest)| total.add(*digest));
+    let digests = SpanDigests {
         total,
-        hours: Some(Arc::new(found)),
+        hours: Some(Arc::new(hourly)),
     };
     if hours == span.hours {
-        let newest = compared.files.iter().map(|file| hours_of(file).1).max();
-        let is_young = hours.1 >= newest.unwrap_or(i64::MAX).saturating_sub(HOURS_KEPT);
-        let kept = Sums {
+        let newest = snapshot.files.iter().map(|file| hour_range(file).1).max();
+        let is_recent = hours.1
+            >= newest
+                .unwrap_or(i64::MAX)
+                .saturating_sub(RECENT_HOURS_CACHED);
+        let cache_entry = SpanDigests {
             total,
-            hours: found.hours.clone().filter(|_| is_young),
+            hours: digests.hours.clone().filter(|_| is_recent),
         };
-        cache.put(key, kept);
+        cache.put(key, cache_entry);
     }
-    Ok(found)
+    Ok(digests)
 }
 
 /// The cache key: a hash of everything that a digest depends on.
-fn key_of(compared: &Compared<'_>, files: &[Arc<FileHandle>], hours: (i64, i64)) -> u64 {
+fn cache_key(snapshot: &TableSnapshot<'_>, files: &[Arc<FileHandle>], hours: (i64, i64)) -> u64 {
     let mut hasher = FixedState::default().build_hasher();
     hours.hash(&mut hasher);
     for file in files {
         // File numbers are never reused.
         file.id.hash(&mut hasher);
     }
-    let concerns =
-        |stone: &&Arc<DatabaseTombstone>| files.iter().any(|file| stone.concerns_file(file));
-    for stone in compared.tombstones.iter().filter(concerns) {
-        stone.tombstone.seq.hash(&mut hasher);
+    let affects_any_file = |tombstone: &&Arc<DatabaseTombstone>| {
+        files.iter().any(|file| tombstone.applies_to_file(file))
+    };
+    for tombstone in snapshot.tombstones.iter().filter(affects_any_file) {
+        tombstone.tombstone.seq.hash(&mut hasher);
     }
     hasher.finish()
 }
 
-fn read_sums(
-    compared: &Compared<'_>,
+fn compute_digests(
+    snapshot: &TableSnapshot<'_>,
     files: &[Arc<FileHandle>],
     hours: (i64, i64),
 ) -> Result<BTreeMap<i64, Digest>> {
-    let fields: Vec<u64> = compared.columns.iter().map(hash_of_field).collect();
-    let mut walk = compared.walk(files, time_of(hours), None)?;
-    let mut sums: BTreeMap<i64, Digest> = BTreeMap::new();
-    while let Some(portion) = walk.next_portion()? {
-        let series: Vec<u64> = portion.keys.iter().map(|key| hash_of_series(key)).collect();
-        visit_sums(&portion.rows, &series, &fields, &mut |_, hour, digest| {
-            sums.entry(hour).or_default().add(digest);
+    let fields: Vec<u64> = snapshot.columns.iter().map(field_hash).collect();
+    let mut walk = snapshot.walk(files, hours_to_time_range(hours), None)?;
+    let mut digests: BTreeMap<i64, Digest> = BTreeMap::new();
+    while let Some(chunk) = walk.next_batch()? {
+        let series: Vec<u64> = chunk.keys.iter().map(|key| series_hash(key)).collect();
+        visit_hourly_digests(&chunk.rows, &series, &fields, &mut |_, hour, digest| {
+            digests.entry(hour).or_default().add(digest);
         });
     }
-    Ok(sums)
+    Ok(digests)
 }
 
 /// The digests of each series in some hours (both ends included), by the hash of the series.
 pub(crate) fn series_digests(
-    compared: &Compared<'_>,
+    snapshot: &TableSnapshot<'_>,
     hours: (i64, i64),
 ) -> Result<BTreeMap<u64, Digest>> {
-    let fields: Vec<u64> = compared.columns.iter().map(hash_of_field).collect();
-    let time = time_of(hours);
-    let files = compared.files_within(time);
-    compared.verify(&files)?;
-    let mut walk = compared.walk(&files, time, None)?;
-    let mut sums: BTreeMap<u64, Digest> = BTreeMap::new();
-    while let Some(portion) = walk.next_portion()? {
-        let series: Vec<u64> = portion.keys.iter().map(|key| hash_of_series(key)).collect();
-        visit_sums(&portion.rows, &series, &fields, &mut |id, _, digest| {
-            let sum = sums.entry(series[id as usize]).or_default();
+    let fields: Vec<u64> = snapshot.columns.iter().map(field_hash).collect();
+    let time = hours_to_time_range(hours);
+    let files = snapshot.files_within(time);
+    snapshot.verify(&files)?;
+    let mut walk = snapshot.walk(&files, time, None)?;
+    let mut digests: BTreeMap<u64, Digest> = BTreeMap::new();
+    while let Some(chunk) = walk.next_batch()? {
+        let series: Vec<u64> = chunk.keys.iter().map(|key| series_hash(key)).collect();
+        visit_hourly_digests(&chunk.rows, &series, &fields, &mut |id, _, digest| {
+            let sum = digests.entry(series[id as usize]).or_default();
             sum.add(digest);
         });
     }
-    Ok(sums)
+    Ok(digests)
 }
 
 /// The hours of rows that are in no file yet; `None` if there are many.
@@ -207,7 +218,7 @@ pub(crate) fn busy_hours(table: &Table) -> Option<Vec<i64>> {
             let hour = time.div_euclid(HOUR_NS);
             if last != Some(hour) {
                 hours.insert(hour);
-                if hours.len() > BUSY_MAX {
+                if hours.len() > MAX_BUSY_HOURS {
                     return None;
                 }
             }

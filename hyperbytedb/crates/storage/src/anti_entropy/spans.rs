@@ -2,7 +2,7 @@
 
 /// Consecutive hours in which the same files may have rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Span {
+pub struct HourSpan {
     /// Both ends included.
     pub hours: (i64, i64),
     /// Indexes into the list of files, rising.
@@ -10,32 +10,36 @@ pub struct Span {
 }
 
 /// Splits the hours of files (both ends included) wherever a file begins or ends.
-pub fn spans(files: &[(i64, i64)]) -> Vec<Span> {
+pub fn split_into_spans(files: &[(i64, i64)]) -> Vec<HourSpan> {
     let mut by_start: Vec<usize> = (0..files.len()).collect();
     by_start.sort_unstable_by_key(|file| files[*file]);
-    let mut coming = by_start.into_iter().peekable();
+    let mut upcoming = by_start.into_iter().peekable();
     let mut open: Vec<usize> = Vec::new();
     let mut spans = Vec::new();
     let mut hour = i64::MIN;
     loop {
         open.retain(|file| files[*file].1 >= hour);
         if open.is_empty() {
-            let Some(next) = coming.peek() else {
+            let Some(next) = upcoming.peek() else {
                 return spans;
             };
             hour = files[*next].0;
         }
-        while let Some(next) = coming.next_if(|file| files[*file].0 <= hour) {
+        while let Some(next) = upcoming.next_if(|file| files[*file].0 <= hour) {
             open.push(next);
         }
-        let ends = open.iter().map(|file| files[*file].1).min();
-        let begins = coming.peek().map(|file| files[*file].0 - 1);
-        let last = ends.into_iter().chain(begins).min().unwrap_or(hour);
-        let mut own = open.clone();
-        own.sort_unstable();
-        spans.push(Span {
+        let first_end = open.iter().map(|file| files[*file].1).min();
+        let before_next_start = upcoming.peek().map(|file| files[*file].0 - 1);
+        let last = first_end
+            .into_iter()
+            .chain(before_next_start)
+            .min()
+            .unwrap_or(hour);
+        let mut span_files = open.clone();
+        span_files.sort_unstable();
+        spans.push(HourSpan {
             hours: (hour, last),
-            files: own,
+            files: span_files,
         });
         match last.checked_add(1) {
             Some(next) => hour = next,
@@ -56,17 +60,17 @@ mod tests {
         ) {
             let files: Vec<(i64, i64)> =
                 files.into_iter().map(|(first, length)| (first, first + length)).collect();
-            let spans = spans(&files);
+            let spans = split_into_spans(&files);
             for hour in -1..60 {
                 let is_within = |hours: &(i64, i64)| hours.0 <= hour && hour <= hours.1;
                 let expected: Vec<usize> =
                     (0..files.len()).filter(|file| is_within(&files[*file])).collect();
-                let mut met = spans.iter().filter(|span| is_within(&span.hours));
+                let mut matching = spans.iter().filter(|span| is_within(&span.hours));
                 prop_assert_eq!(
-                    met.next().map_or(Vec::new(), |span| span.files.clone()),
+                    matching.next().map_or(Vec::new(), |span| span.files.clone()),
                     expected
                 );
-                prop_assert!(met.next().is_none());
+                prop_assert!(matching.next().is_none());
             }
             prop_assert!(spans.len() <= 2 * files.len());
         }

@@ -16,11 +16,11 @@ use crate::clock::Version;
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
-use crate::files::{LocalStore, Summed};
+use crate::files::{ChecksumWriter, LocalStore};
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
 use crate::parquet::{COLUMNS_KEY, VERSIONS_KEY};
-use crate::wal::{Wal, names_of};
+use crate::wal::{Wal, decode_names};
 
 impl Manifest {
     /// The contents of the data files of a stopped engine, except some, and the databases and policies with points in
@@ -28,20 +28,21 @@ impl Manifest {
     ///
     /// # Errors
     /// When a directory cannot be read.
-    pub(super) fn of_files(
+    pub(super) fn from_data_files(
         config: &EngineConfig,
-        without: &HashSet<String>,
+        excluded_paths: &HashSet<String>,
     ) -> Result<(Self, Vec<(String, String)>)> {
-        let mut policies = policies_in_log(&config.wal_dir)?;
-        let data = DataFiles::new(LocalStore::beside(&config.data_dir)?, 0, 0);
+        let mut policies = policies_in_wal(&config.wal_dir)?;
+        let data = DataFiles::new(LocalStore::open_read_only(&config.data_dir)?, 0, 0);
         let (mut files, mut unreadable) = (Vec::new(), Vec::new());
         for path in data.store().list()? {
-            if !path.ends_with(".parquet") || without.contains(&path) {
+            if !path.ends_with(".parquet") || excluded_paths.contains(&path) {
                 continue;
             }
-            let found = table_of(&path).ok_or("it is not in a database directory".to_string());
-            match found.and_then(|name| Ok((name, entry_of(&data, &path)?))) {
-                Ok(found) => files.push(found),
+            let table_name =
+                parse_table_name(&path).ok_or("it is not in a database directory".to_string());
+            match table_name.and_then(|name| Ok((name, read_file_entry(&data, &path)?))) {
+                Ok(file) => files.push(file),
                 Err(reason) => unreadable.push((path, reason)),
             }
         }
@@ -63,15 +64,15 @@ impl Manifest {
             }
             table.files.push(FileEntry { id, ..file });
         }
-        let of_files = tables.keys();
-        policies.extend(of_files.map(|name| (name.database.clone(), name.policy.clone())));
+        let table_names = tables.keys();
+        policies.extend(table_names.map(|name| (name.database.clone(), name.policy.clone())));
         let manifest = Self {
             format: MANIFEST_FORMAT,
             db_id: 0,
             database: None,
             taken_ns: 0,
             version,
-            databases: databases_of(&policies),
+            databases: databases_from_policies(&policies),
             users: Vec::new(),
             tombstones: Vec::new(),
             last_runs: Vec::new(),
@@ -83,12 +84,12 @@ impl Manifest {
 }
 
 /// The databases and policies with points in a WAL: replay skips entries whose policy does not exist.
-fn policies_in_log(wal_dir: &Path) -> Result<BTreeSet<(String, String)>> {
+fn policies_in_wal(wal_dir: &Path) -> Result<BTreeSet<(String, String)>> {
     let wal = Wal::open(wal_dir, Arc::new(NoFaults))?;
     let mut policies = BTreeSet::new();
     wal.scan(0, |_, bytes| {
         // Markers have no names, and the next start reports corrupt entries.
-        let names = names_of(bytes).filter(|(database, _)| !database.is_empty());
+        let names = decode_names(bytes).filter(|(database, _)| !database.is_empty());
         policies.extend(names.map(|(database, policy)| (database.to_owned(), policy.to_owned())));
         Ok(true)
     })?;
@@ -96,7 +97,7 @@ fn policies_in_log(wal_dir: &Path) -> Result<BTreeSet<(String, String)>> {
 }
 
 /// The databases of some policies.
-fn databases_of(policies: &BTreeSet<(String, String)>) -> Vec<Database> {
+fn databases_from_policies(policies: &BTreeSet<(String, String)>) -> Vec<Database> {
     let mut databases: BTreeMap<&str, Database> = BTreeMap::new();
     for (database, policy) in policies {
         let database = databases.entry(database).or_insert_with(|| Database {
@@ -116,7 +117,7 @@ fn databases_of(policies: &BTreeSet<(String, String)>) -> Vec<Database> {
 }
 
 /// The measurement of a file, from its path. Very long names are shortened there.
-fn table_of(path: &str) -> Option<TableName> {
+fn parse_table_name(path: &str) -> Option<TableName> {
     let mut parts = path.split('/').map(|part| match part {
         "%00empty" => Some(String::new()),
         part => Some(percent_decode_str(part).decode_utf8().ok()?.into_owned()),
@@ -133,7 +134,7 @@ fn table_of(path: &str) -> Option<TableName> {
 
 /// The role of a column, as the footer describes it for other readers.
 #[derive(Deserialize)]
-struct Role {
+struct ColumnRole {
     column: String,
     role: String,
     name: String,
@@ -141,20 +142,20 @@ struct Role {
     field_type: Option<String>,
 }
 
-fn entry_of(data: &DataFiles, path: &str) -> std::result::Result<FileEntry, String> {
-    let named = FileEntry {
+fn read_file_entry(data: &DataFiles, path: &str) -> std::result::Result<FileEntry, String> {
+    let path_only = FileEntry {
         path: path.to_string(),
         ..FileEntry::default()
     };
-    let text = |error: StorageError| error.to_string();
-    let footer = data.footer_once(&named).map_err(text)?;
+    let to_message = |error: StorageError| error.to_string();
+    let footer = data.footer_uncached(&path_only).map_err(to_message)?;
     let mut file = FileEntry {
         min_time: i64::MAX,
         max_time: i64::MIN,
-        ..named
+        ..path_only
     };
-    take_columns(&mut file, &footer)?;
-    let mut series = data.series_reader(&file, &footer).map_err(text)?;
+    read_columns(&mut file, &footer)?;
+    let mut series = data.series_reader(&file, &footer).map_err(to_message)?;
     while let Some((_, span)) = series.current() {
         file.series += 1;
         file.rows += span.rows;
@@ -162,19 +163,20 @@ fn entry_of(data: &DataFiles, path: &str) -> std::result::Result<FileEntry, Stri
         file.max_time = file.max_time.max(span.max_time);
         series.advance().ok_or("its series list is corrupt")?;
     }
-    let place = data.local_path(&file);
-    let mut content = std::fs::File::open(place).map_err(|error| error.to_string())?;
-    let mut summed = Summed::new(std::io::sink());
-    file.bytes = std::io::copy(&mut content, &mut summed).map_err(|error| error.to_string())?;
-    file.crc32c = summed.finish().1;
+    let local_path = data.local_path(&file);
+    let mut content = std::fs::File::open(local_path).map_err(|error| error.to_string())?;
+    let mut checksummer = ChecksumWriter::new(std::io::sink());
+    file.bytes =
+        std::io::copy(&mut content, &mut checksummer).map_err(|error| error.to_string())?;
+    file.crc32c = checksummer.finish().1;
     Ok(file)
 }
 
-fn take_columns(file: &mut FileEntry, footer: &Footer) -> std::result::Result<(), String> {
+fn read_columns(file: &mut FileEntry, footer: &Footer) -> std::result::Result<(), String> {
     let roles = footer
-        .text(COLUMNS_KEY)
+        .metadata_value(COLUMNS_KEY)
         .ok_or("its footer has no column metadata")?;
-    let roles: Vec<Role> = serde_json::from_str(roles).map_err(|error| error.to_string())?;
+    let roles: Vec<ColumnRole> = serde_json::from_str(roles).map_err(|error| error.to_string())?;
     for role in roles {
         if role.role == "tag" {
             if role.column != tag_column(&role.name) {
@@ -183,14 +185,14 @@ fn take_columns(file: &mut FileEntry, footer: &Footer) -> std::result::Result<()
             file.tag_keys.push(role.name);
             continue;
         }
-        let field_type = role.field_type.as_deref().and_then(FieldType::named);
+        let field_type = role.field_type.as_deref().and_then(FieldType::from_name);
         file.columns.push(ColumnDef {
             field_type: field_type.ok_or("a field has an unknown type")?,
             name: role.name,
             physical: role.column,
         });
     }
-    let versions = footer.text(VERSIONS_KEY).unwrap_or("[0,0]");
+    let versions = footer.metadata_value(VERSIONS_KEY).unwrap_or("[0,0]");
     let (low, high): (u64, u64) =
         serde_json::from_str(versions).map_err(|error| error.to_string())?;
     let schema = footer.metadata.metadata().file_metadata().schema_descr();
@@ -207,19 +209,19 @@ fn take_columns(file: &mut FileEntry, footer: &Footer) -> std::result::Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files::path_of;
+    use crate::files::data_file_path;
 
     #[test]
-    fn paths_tell_of_what_a_file_is() {
+    fn table_name_round_trips_through_path() {
         for name in ["cpu", "a/b", "..", "", "%00", "°C", "a b"] {
             let table = TableName {
                 database: name.into(),
                 policy: "p".into(),
                 measurement: name.into(),
             };
-            let path = path_of(&table, 0, 86_400_000_000_000, 1);
-            assert_eq!(table_of(&path), Some(table));
+            let path = data_file_path(&table, 0, 86_400_000_000_000, 1);
+            assert_eq!(parse_table_name(&path), Some(table));
         }
-        assert_eq!(table_of("a/b/c.parquet"), None);
+        assert_eq!(parse_table_name("a/b/c.parquet"), None);
     }
 }

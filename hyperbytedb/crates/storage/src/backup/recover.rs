@@ -10,28 +10,28 @@ use crate::catalog::file::FileEntry;
 use crate::catalog::migration::Migration;
 use crate::catalog::names::unused_name;
 use crate::catalog::record::{LastRun, TableName, Tombstone, User};
-use crate::catalog::{Catalog, TableRecord, Visit};
+use crate::catalog::{Catalog, CatalogVisitor, TableRecord};
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
 use crate::files::LocalStore;
 use crate::lock::LOCK_FILE;
-use crate::orphans::ASIDE;
+use crate::orphans::ORPHAN_SUFFIX;
 use crate::wal::Wal;
 
 /// The directory for a corrupt catalog, below the catalog's own directory.
-const DAMAGED: &str = "damaged";
+const CORRUPT_CATALOG_DIR: &str = "damaged";
 
 /// The result of rebuilding a catalog.
 #[derive(Debug)]
-pub struct Recovered {
+pub struct RecoveryReport {
     pub databases: usize,
     pub files: usize,
     /// The new paths of unreadable files, with the reasons.
     pub unreadable: Vec<(PathBuf, String)>,
     /// The location of the corrupt catalog, if there was one. Databases, policies, users, deletes and continuous
     /// queries are restored from its readable records.
-    pub damaged: Option<PathBuf>,
+    pub corrupt_catalog: Option<PathBuf>,
 }
 
 /// Rebuilds the catalog of a stopped engine from its data files and its WAL. A corrupt catalog is kept beside the new
@@ -40,23 +40,23 @@ pub struct Recovered {
 ///
 /// # Errors
 /// When the existing catalog is intact, or a directory cannot be used.
-pub fn recover(config: &EngineConfig) -> Result<Recovered> {
-    let damaged = match check_catalog(config) {
+pub fn recover(config: &EngineConfig) -> Result<RecoveryReport> {
+    let corrupt_catalog = match check_catalog(config) {
         Ok(false) => None,
         Ok(true) => {
-            return Err(StorageError::Occupied {
+            return Err(StorageError::DirectoryNotEmpty {
                 path: config.meta_dir.clone(),
             });
         }
-        Err(StorageError::DamagedCatalog { .. } | StorageError::DamagedRecord { .. }) => {
+        Err(StorageError::CorruptCatalog { .. } | StorageError::CorruptRecord { .. }) => {
             Some(move_catalog(&config.meta_dir)?)
         }
         Err(error) => return Err(error),
     };
-    bring_back_orphans(&config.data_dir)?;
-    let known = damaged.as_deref().map(Known::of_damaged);
-    let known = known.unwrap_or_default();
-    let (mut manifest, unreadable) = Manifest::of_files(config, &known.garbage)?;
+    restore_orphans(&config.data_dir)?;
+    let salvaged = corrupt_catalog.as_deref().map(SalvagedCatalog::read);
+    let salvaged = salvaged.unwrap_or_default();
+    let (mut manifest, unreadable) = Manifest::from_data_files(config, &salvaged.garbage)?;
     let unreadable = unreadable.into_iter().map(|(file, reason)| {
         // Rename the file, because startup examines every file with the data file extension.
         let from = config.data_dir.join(file);
@@ -67,30 +67,30 @@ pub fn recover(config: &EngineConfig) -> Result<Recovered> {
         Ok((to.into(), reason))
     });
     let unreadable = unreadable.collect::<Result<_>>()?;
-    known.add_to(&mut manifest);
+    salvaged.add_to(&mut manifest);
     restore(config, &manifest)?;
-    Ok(Recovered {
+    Ok(RecoveryReport {
         databases: manifest.databases.len(),
         files: manifest.files().count(),
         unreadable,
-        damaged,
+        corrupt_catalog,
     })
 }
 
 /// Reads all records of a catalog; returns false if there is none.
 fn check_catalog(config: &EngineConfig) -> Result<bool> {
-    let log = Arc::new(Wal::open(&config.wal_dir, Arc::new(NoFaults))?);
-    let catalog = Catalog::open_with(&config.meta_dir, &log, Arc::new(NoFaults))?;
-    catalog.visit(&mut Known::default())?;
+    let wal = Arc::new(Wal::open(&config.wal_dir, Arc::new(NoFaults))?);
+    let catalog = Catalog::open_with_wal(&config.meta_dir, &wal, Arc::new(NoFaults))?;
+    catalog.visit(&mut SalvagedCatalog::default())?;
     catalog.users()?;
     Ok(!catalog.databases()?.is_empty())
 }
 
 /// Undoes the renaming of orphans at startup: a catalog that lost records treats valid files as orphans.
-fn bring_back_orphans(data_dir: &Path) -> Result<()> {
-    let store = LocalStore::beside(data_dir)?;
+fn restore_orphans(data_dir: &Path) -> Result<()> {
+    let store = LocalStore::open_read_only(data_dir)?;
     for path in store.list()? {
-        let Some(name) = path.strip_suffix(ASIDE) else {
+        let Some(name) = path.strip_suffix(ORPHAN_SUFFIX) else {
             continue;
         };
         std::fs::rename(store.path(&path), store.path(name))
@@ -101,24 +101,25 @@ fn bring_back_orphans(data_dir: &Path) -> Result<()> {
 
 /// Moves the files of a catalog into a subdirectory, and returns its path.
 fn move_catalog(meta_dir: &Path) -> Result<PathBuf> {
-    let fail = |error: std::io::Error| StorageError::io("cannot move files of", meta_dir, error);
-    let free = (1..).map(|number| meta_dir.join(format!("{DAMAGED}-{number}")));
-    let damaged = free.into_iter().find(|path| !path.exists());
-    let damaged = damaged.unwrap_or_else(|| meta_dir.join(DAMAGED));
-    std::fs::create_dir_all(&damaged).map_err(fail)?;
-    for entry in std::fs::read_dir(meta_dir).map_err(fail)? {
-        let path = entry.map_err(fail)?.path();
+    let io_error =
+        |error: std::io::Error| StorageError::io("cannot move files of", meta_dir, error);
+    let candidates = (1..).map(|number| meta_dir.join(format!("{CORRUPT_CATALOG_DIR}-{number}")));
+    let target = candidates.into_iter().find(|path| !path.exists());
+    let target = target.unwrap_or_else(|| meta_dir.join(CORRUPT_CATALOG_DIR));
+    std::fs::create_dir_all(&target).map_err(io_error)?;
+    for entry in std::fs::read_dir(meta_dir).map_err(io_error)? {
+        let path = entry.map_err(io_error)?.path();
         let name = path.file_name().unwrap_or_default();
         if path.is_file() && name != LOCK_FILE {
-            std::fs::rename(&path, damaged.join(name)).map_err(fail)?;
+            std::fs::rename(&path, target.join(name)).map_err(io_error)?;
         }
     }
-    Ok(damaged)
+    Ok(target)
 }
 
 /// The information of a catalog that data files lack.
 #[derive(Default)]
-struct Known {
+struct SalvagedCatalog {
     databases: Vec<Database>,
     users: Vec<User>,
     last_runs: Vec<LastRun>,
@@ -128,7 +129,7 @@ struct Known {
     garbage: HashSet<String>,
 }
 
-impl Visit for Known {
+impl CatalogVisitor for SalvagedCatalog {
     fn table(&mut self, _: TableName, _: TableRecord) -> Result<()> {
         Ok(())
     }
@@ -152,21 +153,21 @@ impl Visit for Known {
     }
 }
 
-impl Known {
+impl SalvagedCatalog {
     /// Reads as much as possible from a corrupt catalog.
-    fn of_damaged(path: &Path) -> Self {
-        let mut known = Self::default();
-        let read = Catalog::repair(path).and_then(|catalog| {
-            known.databases = catalog.databases()?;
-            known.users = catalog.users()?;
-            known.last_runs = catalog.last_runs()?;
-            known.migration = catalog.migration()?;
-            catalog.visit(&mut known)
+    fn read(path: &Path) -> Self {
+        let mut salvaged = Self::default();
+        let result = Catalog::repair(path).and_then(|catalog| {
+            salvaged.databases = catalog.databases()?;
+            salvaged.users = catalog.users()?;
+            salvaged.last_runs = catalog.last_runs()?;
+            salvaged.migration = catalog.migration()?;
+            catalog.visit(&mut salvaged)
         });
-        if let Err(error) = read {
+        if let Err(error) = result {
             tracing::warn!(%error, "the corrupt catalog is only partly readable");
         }
-        known
+        salvaged
     }
 
     /// Replaces the assumptions made from files by the information of the catalog.
@@ -177,15 +178,15 @@ impl Known {
             for other in others.filter(|other| other.name == database.name) {
                 other.set_name(&unused_name(&database.name, database.created));
             }
-            let supposed = manifest.databases.iter_mut();
-            let mut supposed =
-                supposed.filter(|supposed| supposed.stored_name() == database.stored_name());
-            match supposed.next() {
+            let inferred = manifest.databases.iter_mut();
+            let mut inferred =
+                inferred.filter(|inferred| inferred.stored_name() == database.stored_name());
+            match inferred.next() {
                 None => manifest.databases.push(database),
-                Some(supposed) => {
-                    let policies = std::mem::replace(supposed, database.clone()).policies;
+                Some(inferred) => {
+                    let policies = std::mem::replace(inferred, database.clone()).policies;
                     let is_new = |policy: &Policy| database.policy(Some(&policy.name)).is_err();
-                    supposed
+                    inferred
                         .policies
                         .extend(policies.into_iter().filter(is_new));
                 }

@@ -7,12 +7,12 @@ use std::thread::ScopedJoinHandle;
 use super::Manifest;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::{TableName, Tombstone};
-use crate::catalog::{Catalog, CatalogTransaction, Position, TableRecord};
+use crate::catalog::{Catalog, CatalogTransaction, FlushPosition, TableRecord};
 use crate::clock::{SystemClock, WallClock};
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
-use crate::files::{LocalStore, Remote, id_in};
+use crate::files::{LocalStore, RemoteStore, parse_file_id};
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
 
@@ -20,13 +20,13 @@ use crate::parquet::footer::Footer;
 const BATCH_BYTES: usize = 1 << 20;
 
 /// The number of footers that are read at the same time, since each takes a while if the files are in a bucket.
-const TOGETHER: usize = 16;
+const CONCURRENT_FOOTER_READS: usize = 16;
 
 /// A number above those of all known files, and of files that were written after the manifest and may be in other
 /// backups or a bucket: file numbers are never reused.
 fn last_id(manifest: &Manifest) -> u64 {
     let files = manifest.files();
-    let ids = files.flat_map(|file| [file.id, id_in(&file.path).unwrap_or(0)]);
+    let ids = files.flat_map(|file| [file.id, parse_file_id(&file.path).unwrap_or(0)]);
     let now = u64::try_from(SystemClock.now_ns() / 1_000_000).unwrap_or(0);
     ids.fold(now, u64::max)
 }
@@ -35,7 +35,7 @@ fn last_id(manifest: &Manifest) -> u64 {
 /// `scratch` is an empty directory for temporary files.
 #[must_use]
 pub fn catalog_id(config: &EngineConfig, scratch: &Path) -> Option<u64> {
-    let catalog = Catalog::open_beside(&config.meta_dir, scratch).ok()?;
+    let catalog = Catalog::open_read_only(&config.meta_dir, scratch).ok()?;
     Some(catalog.identity().ok()??.db_id)
 }
 
@@ -55,20 +55,20 @@ pub fn restore(config: &EngineConfig, manifest: &Manifest) -> Result<()> {
 pub fn restore_from(
     config: &EngineConfig,
     manifest: &Manifest,
-    remote: Option<Arc<dyn Remote>>,
+    remote: Option<Arc<dyn RemoteStore>>,
 ) -> Result<()> {
-    manifest.check()?;
+    manifest.validate()?;
     let catalog = Catalog::open(&config.meta_dir, Arc::new(NoFaults))?;
     if !catalog.databases()?.is_empty() {
-        return Err(StorageError::Occupied {
+        return Err(StorageError::DirectoryNotEmpty {
             path: config.meta_dir.clone(),
         });
     }
     catalog.upgrade(0)?;
-    let store = LocalStore::beside(&config.data_dir)?;
+    let store = LocalStore::open_read_only(&config.data_dir)?;
     if remote.is_some() {
         let files: Vec<&str> = manifest.files().map(|file| file.path.as_str()).collect();
-        store.mark_away(&files)?;
+        store.write_eviction_markers(&files)?;
     }
     let data = DataFiles::new(store, 0, 0).with_remote(remote)?;
     let mut changes = CatalogTransaction::default();
@@ -80,30 +80,30 @@ pub fn restore_from(
             },
         );
         changes.replace_files(&table.name, std::iter::empty(), table.files.iter());
-        write_if_many(&catalog, &mut changes)?;
+        write_if_full(&catalog, &mut changes)?;
     }
     let tables = manifest.tables.iter();
     let files = tables.flat_map(|table| table.files.iter().map(|file| (&table.name, file)));
     let files: Vec<(&TableName, &FileEntry)> = files.collect();
-    for files in files.chunks(TOGETHER) {
-        for ((table, file), footer) in files.iter().zip(footers(&data, files)) {
+    for files in files.chunks(CONCURRENT_FOOTER_READS) {
+        for ((table, file), footer) in files.iter().zip(read_footers(&data, files)) {
             let footer = footer?;
             let mut series = data.series_reader(file, &footer)?;
             while let Some((key, _)) = series.current() {
                 changes.series(table, key);
-                write_if_many(&catalog, &mut changes)?;
+                write_if_full(&catalog, &mut changes)?;
                 let advanced = series.advance();
-                advanced.ok_or_else(|| data.damaged_series(file))?;
+                advanced.ok_or_else(|| data.corrupt_series_error(file))?;
             }
         }
     }
-    for (database, stone) in &manifest.tombstones {
+    for (database, tombstone) in &manifest.tombstones {
         // The position referred to the previous WAL.
-        let stone = Tombstone {
-            log_position: 0,
-            ..stone.clone()
+        let tombstone = Tombstone {
+            wal_position: 0,
+            ..tombstone.clone()
         };
-        changes.tombstone(database, &stone);
+        changes.tombstone(database, &tombstone);
     }
     changes.migration(manifest.migration.as_ref());
     for user in &manifest.users {
@@ -112,7 +112,7 @@ pub fn restore_from(
     for run in &manifest.last_runs {
         changes.last_run(run);
     }
-    changes.position(&Position {
+    changes.position(&FlushPosition {
         flushed: 0,
         version: manifest.version,
         file_id: last_id(manifest),
@@ -124,21 +124,21 @@ pub fn restore_from(
     catalog.commit(changes)
 }
 
-fn write_if_many(catalog: &Catalog, changes: &mut CatalogTransaction) -> Result<()> {
+fn write_if_full(catalog: &Catalog, changes: &mut CatalogTransaction) -> Result<()> {
     match changes.bytes() >= BATCH_BYTES {
         true => catalog.prepare(std::mem::take(changes)),
         false => Ok(()),
     }
 }
 
-fn footers(data: &DataFiles, files: &[(&TableName, &FileEntry)]) -> Vec<Result<Arc<Footer>>> {
+fn read_footers(data: &DataFiles, files: &[(&TableName, &FileEntry)]) -> Vec<Result<Arc<Footer>>> {
     std::thread::scope(|scope| {
-        let mut reading = Vec::with_capacity(files.len());
+        let mut handles = Vec::with_capacity(files.len());
         for (_, file) in files {
-            reading.push(scope.spawn(move || data.footer_once(file)));
+            handles.push(scope.spawn(move || data.footer_uncached(file)));
         }
-        let ended = reading.into_iter().map(ScopedJoinHandle::join);
-        ended
+        let results = handles.into_iter().map(ScopedJoinHandle::join);
+        results
             .map(|footer| footer.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
             .collect()
     })

@@ -10,11 +10,11 @@ use tokio::sync::watch;
 use crate::clock::Version;
 
 /// The number of results that are remembered, so that a repeated request is answered and not carried out twice.
-pub const RESULTS_KEPT: u64 = 1024;
+pub const MAX_RETAINED_RESULTS: u64 = 1024;
 
 /// The last change of the Raft log that the catalog contains.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Applied {
+pub struct LastApplied {
     /// Its index in the Raft log; 0 before the first change.
     pub index: u64,
     /// The position of the last change that affects the schema: the schema index.
@@ -48,12 +48,13 @@ pub struct AppliedResult {
     pub request_id: String,
     /// The reason for a rejection, the same on every node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub refused: Option<Refusal>,
+    #[serde(rename = "refused")]
+    pub rejection: Option<ChangeRejection>,
 }
 
 /// The reason why a change was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Refusal {
+pub struct ChangeRejection {
     /// A short name of the kind of error, the same in all versions of HyperbyteDB.
     pub code: String,
     pub message: String,
@@ -61,15 +62,15 @@ pub struct Refusal {
 
 /// The record of applied changes in memory, with the results.
 pub struct AppliedState {
-    held: Mutex<Held>,
+    inner: Mutex<AppliedStateInner>,
     /// Publishes the Raft index. Each change is visible to all readers before its index is published.
     index: watch::Sender<u64>,
     schema_index: AtomicU64,
 }
 
 #[derive(Default)]
-struct Held {
-    applied: Applied,
+struct AppliedStateInner {
+    applied: LastApplied,
     /// By request id.
     results: HashMap<String, AppliedResult>,
 }
@@ -77,7 +78,7 @@ struct Held {
 impl Default for AppliedState {
     fn default() -> Self {
         Self {
-            held: Mutex::new(Held::default()),
+            inner: Mutex::new(AppliedStateInner::default()),
             index: watch::Sender::new(0),
             schema_index: AtomicU64::new(0),
         }
@@ -86,14 +87,14 @@ impl Default for AppliedState {
 
 impl AppliedState {
     #[must_use]
-    pub fn record(&self) -> Applied {
-        self.held.lock().applied.clone()
+    pub fn record(&self) -> LastApplied {
+        self.inner.lock().applied.clone()
     }
 
     /// The Raft index of the last applied change.
     #[must_use]
     pub fn index(&self) -> u64 {
-        self.held.lock().applied.index
+        self.inner.lock().applied.index
     }
 
     /// The Raft index of the last schema change.
@@ -111,40 +112,41 @@ impl AppliedState {
     /// The result of a request, if it is remembered.
     #[must_use]
     pub fn result(&self, request_id: &str) -> Option<AppliedResult> {
-        self.held.lock().results.get(request_id).cloned()
+        self.inner.lock().results.get(request_id).cloned()
     }
 
     /// The remembered results, by position.
     #[must_use]
     pub fn results(&self) -> Vec<AppliedResult> {
-        let mut results: Vec<_> = self.held.lock().results.values().cloned().collect();
+        let mut results: Vec<_> = self.inner.lock().results.values().cloned().collect();
         results.sort_by_key(|result| result.index);
         results
     }
 
-    /// Takes over the state of another node. Call [`AppliedState::announce`] afterwards.
-    pub fn replace(&self, applied: Applied, results: impl IntoIterator<Item = AppliedResult>) {
-        self.held.lock().results.clear();
+    /// Takes over the state of another node. Call [`AppliedState::notify_waiters`] afterwards.
+    pub fn replace(&self, applied: LastApplied, results: impl IntoIterator<Item = AppliedResult>) {
+        self.inner.lock().results.clear();
         self.set(applied, results);
     }
 
-    /// Takes over the state that the catalog holds now. Call [`AppliedState::announce`] afterwards.
-    pub fn set(&self, applied: Applied, results: impl IntoIterator<Item = AppliedResult>) {
+    /// Takes over the state that the catalog holds now. Call [`AppliedState::notify_waiters`] afterwards.
+    pub fn set(&self, applied: LastApplied, results: impl IntoIterator<Item = AppliedResult>) {
         let index = applied.index;
         self.schema_index
             .store(applied.schema_index, Ordering::Release);
-        let mut held = self.held.lock();
-        held.applied = applied;
+        let mut inner = self.inner.lock();
+        inner.applied = applied;
         for result in results {
-            held.results.insert(result.request_id.clone(), result);
+            inner.results.insert(result.request_id.clone(), result);
         }
-        held.results
-            .retain(|_, result| result.index + RESULTS_KEPT > index);
+        inner
+            .results
+            .retain(|_, result| result.index + MAX_RETAINED_RESULTS > index);
     }
 
     /// Notifies the tasks that wait for a position. Changes must be in the schema before this call, since those tasks
     /// look for them: entries for a database that seems to be missing would be left out for ever.
-    pub fn announce(&self) {
+    pub fn notify_waiters(&self) {
         let index = self.index();
         self.index.send_replace(index);
     }

@@ -13,7 +13,7 @@ use crate::clock::Version;
 /// A schema change, or a delete of points.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Change {
+pub enum SchemaChange {
     /// An existing database stays as it is, unless `policy` describes another default policy.
     CreateDatabase {
         name: String,
@@ -75,7 +75,8 @@ pub enum Change {
         name: String,
         hash: String,
         /// Nothing changes if the user has another hash than this one by now.
-        instead_of: Option<String>,
+        #[serde(rename = "instead_of")]
+        expected_hash: Option<String>,
     },
     /// Replaces the user's privilege on a database; without a database, grants all privileges.
     Grant {
@@ -114,11 +115,11 @@ pub enum Change {
     Migration(MigrationStep),
 }
 
-impl Change {
+impl SchemaChange {
     /// Returns false if writes and comparisons of data between nodes do not depend on the change.
     #[must_use]
-    pub fn concerns_points(&self) -> bool {
-        !matches!(self, Change::Backfill { .. })
+    pub fn affects_points(&self) -> bool {
+        !matches!(self, SchemaChange::Backfill { .. })
     }
 }
 
@@ -167,12 +168,14 @@ pub enum BackfillStep {
     Start {
         range: BackfillRange,
         /// Nothing happens if the query has had a backfill.
-        only_first: bool,
+        #[serde(rename = "only_first")]
+        if_never_run: bool,
     },
     /// Ignored if the query has another backfill by now, or if this one has ended.
     Progress {
         /// The backfill's `created`.
-        of: Version,
+        #[serde(rename = "of")]
+        created: Version,
         progress: BackfillProgress,
     },
     Cancel,

@@ -4,29 +4,29 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{COMMITS, IDENTITY, Identity, decode};
+use super::{COMMITS, CatalogIdentity, IDENTITY, decode};
 use crate::error::{Result, StorageError};
 use crate::kv::Kv;
-use crate::wal::{CatalogNote, Wal};
+use crate::wal::{CatalogCheckpoint, Wal};
 
 /// The transaction count of a catalog.
 #[derive(Default)]
-pub(super) struct Commits {
+pub(super) struct CommitCounter {
     /// `None` before the catalog has an id.
     db_id: Option<u64>,
     count: u64,
-    log: Option<Arc<Wal>>,
-    is_whole: bool,
+    wal: Option<Arc<Wal>>,
+    is_complete: bool,
 }
 
-impl Commits {
+impl CommitCounter {
     /// Reads the count from a catalog.
     ///
     /// # Errors
     /// When a record cannot be read.
-    pub fn of(kv: &Kv) -> Result<Self> {
+    pub fn load(kv: &Kv) -> Result<Self> {
         let identity = kv.get(&[IDENTITY])?;
-        let identity: Option<Identity> = identity
+        let identity: Option<CatalogIdentity> = identity
             .map(|value| decode("the identity", &value))
             .transpose()?;
         let count = match kv.get(&[COMMITS])? {
@@ -46,51 +46,51 @@ impl Commits {
     ///
     /// # Errors
     /// When transactions are missing.
-    pub fn compare(&self, log: &Wal, path: &Path) -> Result<bool> {
-        let noted = log.catalog()?;
-        let Some(noted) = noted.filter(|noted| self.db_id == Some(noted.db_id)) else {
+    pub fn check_against_wal(&self, wal: &Wal, path: &Path) -> Result<bool> {
+        let recorded = wal.catalog_checkpoint()?;
+        let Some(recorded) = recorded.filter(|recorded| self.db_id == Some(recorded.db_id)) else {
             return Ok(false);
         };
-        match noted.commits.checked_sub(self.count) {
+        match recorded.commits.checked_sub(self.count) {
             None | Some(0) => Ok(true),
-            Some(missing) => Err(StorageError::DamagedCatalog {
+            Some(missing) => Err(StorageError::CorruptCatalog {
                 path: path.into(),
                 message: format!(
                     "its last {missing} of {} transactions are missing",
-                    noted.commits
+                    recorded.commits
                 ),
             }),
         }
     }
 
     /// Records all further transactions in the WAL.
-    pub fn tell(&mut self, log: Arc<Wal>, is_whole: bool) {
-        self.log = Some(log);
-        self.is_whole = is_whole;
+    pub fn attach_wal(&mut self, wal: Arc<Wal>, is_complete: bool) {
+        self.wal = Some(wal);
+        self.is_complete = is_complete;
     }
 
-    pub fn is_whole(&self) -> bool {
-        self.is_whole
+    pub fn is_complete(&self) -> bool {
+        self.is_complete
     }
 
     /// The number of the next transaction, which may give the catalog another id. It counts even if the transaction
     /// fails, since it may be on disk nevertheless.
-    pub fn next(&mut self, identity: Option<Identity>) -> u64 {
+    pub fn next_number(&mut self, identity: Option<CatalogIdentity>) -> u64 {
         self.db_id = identity.map(|identity| identity.db_id).or(self.db_id);
         self.count += 1;
         self.count
     }
 
     /// Records that the last transaction is on disk.
-    pub fn done(&self) {
-        let (Some(log), Some(db_id)) = (&self.log, self.db_id) else {
+    pub fn record_commit(&self) {
+        let (Some(wal), Some(db_id)) = (&self.wal, self.db_id) else {
             return;
         };
-        let note = CatalogNote {
+        let record = CatalogCheckpoint {
             db_id,
             commits: self.count,
         };
-        if let Err(error) = log.note_catalog(note) {
+        if let Err(error) = wal.set_catalog_checkpoint(record) {
             // The transaction itself has succeeded; the next one records both.
             tracing::warn!(%error, "cannot record a catalog transaction in the WAL");
         }

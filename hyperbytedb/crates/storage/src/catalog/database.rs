@@ -98,26 +98,26 @@ pub fn shard_group(time: i64, duration: i64) -> (i64, i64) {
     // A whole number of weeks after Go's zero time: suits most durations, and is much faster.
     const MONDAY_NS: i64 = -3 * DAY_NS;
     let duration = duration.max(1);
-    let into = match 7 * DAY_NS % duration {
+    let offset = match 7 * DAY_NS % duration {
         0 => time.saturating_sub(MONDAY_NS).rem_euclid(duration),
         _ => {
-            let since = i128::from(time) + DAYS_TO_1970 * i128::from(DAY_NS);
+            let since_year_one = i128::from(time) + DAYS_TO_1970 * i128::from(DAY_NS);
             // The remainder is less than the duration.
-            since.rem_euclid(i128::from(duration)) as i64
+            since_year_one.rem_euclid(i128::from(duration)) as i64
         }
     };
-    let start = time.saturating_sub(into);
+    let start = time.saturating_sub(offset);
     (start, start.saturating_add(duration - 1))
 }
 
 /// The requested duration, but at least an hour, and no longer than makes sense for the policy's own duration
 /// (InfluxDB's normalisation).
 #[must_use]
-pub fn normalised_shard_duration(asked_ns: i64, duration_ns: i64) -> i64 {
-    match asked_ns {
+pub fn normalised_shard_duration(requested_ns: i64, duration_ns: i64) -> i64 {
+    match requested_ns {
         0 => shard_duration_for(duration_ns),
-        asked if asked < HOUR_NS => HOUR_NS,
-        asked => asked,
+        requested if requested < HOUR_NS => HOUR_NS,
+        requested => requested,
     }
 }
 
@@ -170,35 +170,37 @@ impl Policy {
 
     /// Returns true if the policy matches the description of a statement. An omitted option matches any value.
     #[must_use]
-    pub fn fits(&self, change: &PolicyChange) -> bool {
-        let fits = |given: Option<i64>, own: i64| given.is_none_or(|given| given == own);
+    pub fn matches(&self, change: &PolicyChange) -> bool {
+        let option_matches = |requested: Option<i64>, current: i64| {
+            requested.is_none_or(|requested| requested == current)
+        };
         let shard = change.shard_duration_ns;
-        fits(change.duration_ns, self.duration_ns)
-            && fits(
-                shard.map(|asked| normalised_shard_duration(asked, self.duration_ns)),
+        option_matches(change.duration_ns, self.duration_ns)
+            && option_matches(
+                shard.map(|requested| normalised_shard_duration(requested, self.duration_ns)),
                 self.shard_duration_ns,
             )
-            && fits(change.future_limit_ns, self.future_limit_ns)
-            && fits(change.past_limit_ns, self.past_limit_ns)
+            && option_matches(change.future_limit_ns, self.future_limit_ns)
+            && option_matches(change.past_limit_ns, self.past_limit_ns)
             && change
                 .replication
-                .is_none_or(|given| given == self.replication)
+                .is_none_or(|requested| requested == self.replication)
     }
 
-    /// The length of a partition of its files in nanoseconds, at most `longest_ns`: an hour if shards are shorter than
+    /// The length of a partition of its files in nanoseconds, at most `max_partition_ns`: an hour if shards are shorter than
     /// a day, so that files expire about when shards would.
     #[must_use]
-    pub fn partition_ns(&self, longest_ns: i64) -> i64 {
+    pub fn partition_ns(&self, max_partition_ns: i64) -> i64 {
         match self.shard_duration_ns < DAY_NS {
-            true => longest_ns.min(HOUR_NS),
-            false => longest_ns,
+            true => max_partition_ns.min(HOUR_NS),
+            false => max_partition_ns,
         }
     }
 
     /// The nanoseconds that a file of several partitions may span. Such a file is removed as a whole once its last
     /// point has expired.
     #[must_use]
-    pub fn file_span_max_ns(&self) -> i64 {
+    pub fn max_file_span_ns(&self) -> i64 {
         match self.duration_ns {
             0 => i64::MAX,
             duration => self.shard_duration_ns.max(duration / 4),
@@ -208,10 +210,10 @@ impl Policy {
     /// The earliest time of points on disk: a partition with expired points stays until all of it has expired. Readers
     /// do not see its expired points.
     #[must_use]
-    pub fn kept_since(&self, now_ns: i64, longest_ns: i64) -> i64 {
+    pub fn retained_since(&self, now_ns: i64, max_partition_ns: i64) -> i64 {
         let cutoff = self.cutoff(now_ns);
-        let into = cutoff.rem_euclid(self.partition_ns(longest_ns).max(1));
-        cutoff.saturating_sub(into)
+        let offset = cutoff.rem_euclid(self.partition_ns(max_partition_ns).max(1));
+        cutoff.saturating_sub(offset)
     }
 
     /// The times of points that writes may contain by the policy's write limits, both ends included.
@@ -271,7 +273,7 @@ impl Database {
 
     /// The name by which users know one of its tables.
     #[must_use]
-    pub fn current_name_of(&self, stored: &TableName) -> TableName {
+    pub fn current_table_name(&self, stored: &TableName) -> TableName {
         TableName {
             database: self.name.clone(),
             policy: stored.policy.clone(),
@@ -300,7 +302,11 @@ impl Database {
     }
 
     /// Forgets the declared types of a measurement's dropped fields.
-    pub(crate) fn forget_types(&mut self, measurement: &str, is_dropped: impl Fn(&String) -> bool) {
+    pub(crate) fn remove_declared_types(
+        &mut self,
+        measurement: &str,
+        is_dropped: impl Fn(&String) -> bool,
+    ) {
         let stored = self.measurement_names.stored(measurement);
         if let Some(types) = self.declared_types.get_mut(stored) {
             types.retain(|field, _| !is_dropped(field));
@@ -313,14 +319,14 @@ impl Database {
     /// # Errors
     /// When there is no such policy.
     pub fn policy(&self, name: Option<&str>) -> Result<&Policy> {
-        let wanted = match name {
+        let policy_name = match name {
             None | Some("") => self.default_policy.as_str(),
             Some(name) => name,
         };
         self.policies
             .iter()
-            .find(|policy| policy.name == wanted)
-            .ok_or_else(|| StorageError::PolicyNotFound(wanted.to_string()))
+            .find(|policy| policy.name == policy_name)
+            .ok_or_else(|| StorageError::PolicyNotFound(policy_name.to_string()))
     }
 
     /// Changes a policy.
@@ -328,12 +334,12 @@ impl Database {
     /// # Errors
     /// When there is no policy with that name, or the change is rejected.
     pub fn alter_policy(&mut self, name: &str, change: &PolicyChange, now_ns: i64) -> Result<()> {
-        let at = self
+        let index = self
             .policies
             .iter()
             .position(|policy| policy.name == name)
             .ok_or_else(|| StorageError::PolicyNotFound(name.to_string()))?;
-        let mut policy = self.policies[at].clone();
+        let mut policy = self.policies[index].clone();
         if let Some(duration) = change.duration_ns {
             check_duration(duration)?;
             let cutoff = policy.cutoff(now_ns);
@@ -355,7 +361,7 @@ impl Database {
             policy.past_limit_ns = limit;
         }
         check_shard(policy.duration_ns, policy.shard_duration_ns)?;
-        self.policies[at] = policy;
+        self.policies[index] = policy;
         if change.default {
             self.default_policy = name.to_string();
         }
@@ -368,7 +374,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shard_durations_follow_the_policy() {
+    fn shard_duration_depends_on_policy_duration() {
         assert_eq!(shard_duration_for(0), 7 * DAY_NS);
         assert_eq!(shard_duration_for(DAY_NS), HOUR_NS);
         assert_eq!(shard_duration_for(30 * DAY_NS), DAY_NS);
@@ -378,11 +384,11 @@ mod tests {
 
     /// Expected values from InfluxDB 1.6.7.
     #[test]
-    fn shard_groups_are_counted_from_the_year_one() {
+    fn shard_groups_align_to_year_one() {
         let group = |day: i64, duration: i64| {
             let (start, end) = shard_group(day * DAY_NS, duration);
             assert_eq!(end - start, duration - 1);
-            points::calendar::date_of_day(start.div_euclid(DAY_NS))
+            points::calendar::date_from_days(start.div_euclid(DAY_NS))
         };
         let decade = 520 * 7 * DAY_NS;
         assert_eq!(group(0, decade), (1964, 4, 20));
@@ -396,8 +402,8 @@ mod tests {
     }
 
     #[test]
-    fn files_go_when_the_last_point_of_their_partition_expires() {
-        let of = |duration, shard| {
+    fn files_expire_with_last_point_of_partition() {
+        let new_policy = |duration, shard| {
             let change = PolicyChange {
                 duration_ns: Some(duration),
                 shard_duration_ns: Some(shard),
@@ -406,32 +412,32 @@ mod tests {
             Policy::new("p", &change, Version::ZERO).unwrap()
         };
         let now = 20_000 * DAY_NS + 5 * HOUR_NS + 1;
-        let hour = of(HOUR_NS, 0);
+        let hour = new_policy(HOUR_NS, 0);
         assert_eq!(hour.partition_ns(DAY_NS), HOUR_NS);
-        assert_eq!(hour.kept_since(now, DAY_NS), now - 1 - HOUR_NS);
-        assert_eq!(hour.kept_since(now - 2, DAY_NS), now - 1 - 2 * HOUR_NS);
-        assert_eq!(hour.file_span_max_ns(), HOUR_NS);
-        let month = of(30 * DAY_NS, 0);
+        assert_eq!(hour.retained_since(now, DAY_NS), now - 1 - HOUR_NS);
+        assert_eq!(hour.retained_since(now - 2, DAY_NS), now - 1 - 2 * HOUR_NS);
+        assert_eq!(hour.max_file_span_ns(), HOUR_NS);
+        let month = new_policy(30 * DAY_NS, 0);
         assert_eq!(month.partition_ns(DAY_NS), DAY_NS);
         assert_eq!(month.partition_ns(HOUR_NS), HOUR_NS);
-        assert_eq!(month.kept_since(now, DAY_NS), 19_970 * DAY_NS);
-        assert_eq!(month.file_span_max_ns(), 30 * DAY_NS / 4);
-        let always = Policy::autogen(Version::ZERO);
-        assert_eq!(always.kept_since(now, DAY_NS), i64::MIN);
+        assert_eq!(month.retained_since(now, DAY_NS), 19_970 * DAY_NS);
+        assert_eq!(month.max_file_span_ns(), 30 * DAY_NS / 4);
+        let infinite = Policy::autogen(Version::ZERO);
+        assert_eq!(infinite.retained_since(now, DAY_NS), i64::MIN);
         assert_eq!(
-            of(20 * 365 * DAY_NS, 3640 * DAY_NS).file_span_max_ns(),
+            new_policy(20 * 365 * DAY_NS, 3640 * DAY_NS).max_file_span_ns(),
             3640 * DAY_NS
         );
     }
 
     #[test]
-    fn a_policy_shorter_than_its_shards_is_refused() {
+    fn policy_shorter_than_shard_duration_is_rejected() {
         let change = PolicyChange {
             duration_ns: Some(HOUR_NS),
             shard_duration_ns: Some(2 * HOUR_NS),
             ..PolicyChange::default()
         };
-        let refused = Policy::new("p", &change, Version::ZERO);
-        assert!(matches!(refused, Err(StorageError::InvalidPolicy(_))));
+        let result = Policy::new("p", &change, Version::ZERO);
+        assert!(matches!(result, Err(StorageError::InvalidPolicy(_))));
     }
 }

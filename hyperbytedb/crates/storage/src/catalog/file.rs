@@ -73,12 +73,12 @@ impl FileEntry {
     /// The times in which the file may have rows, both ends included.
     #[must_use]
     pub fn times(&self) -> Vec<(i64, i64)> {
-        let whole = (self.min_time, self.max_time);
+        let bounds = (self.min_time, self.max_time);
         match self.row_spans.as_slice() {
-            [] => vec![whole],
+            [] => vec![bounds],
             spans => spans
                 .iter()
-                .map(|(from, to)| (*from.max(&whole.0), *to.min(&whole.1)))
+                .map(|(from, to)| (*from.max(&bounds.0), *to.min(&bounds.1)))
                 .collect(),
         }
     }
@@ -86,31 +86,33 @@ impl FileEntry {
     /// Returns true if the file may have rows in a range of time (both ends included).
     #[must_use]
     pub fn has_rows(&self, time: (i64, i64)) -> bool {
-        let meets = |(from, to): &(i64, i64)| *from <= time.1 && *to >= time.0;
-        meets(&(self.min_time, self.max_time))
-            && (self.row_spans.is_empty() || self.row_spans.iter().any(meets))
+        let overlaps = |(from, to): &(i64, i64)| *from <= time.1 && *to >= time.0;
+        overlaps(&(self.min_time, self.max_time))
+            && (self.row_spans.is_empty() || self.row_spans.iter().any(overlaps))
     }
 
     /// Returns true if a column may have a value in a range of time (both ends included).
     #[must_use]
     pub fn has_values(&self, physical: &str, time: (i64, i64)) -> bool {
-        self.has_rows(time) && self.column_test(1)(physical) && self.spans_meet(physical, time)
+        self.has_rows(time)
+            && self.column_lookup(1)(physical)
+            && self.column_spans_overlap(physical, time)
     }
 
     /// As [`FileEntry::has_values`], for a column that the file has and a range in which it has rows.
     #[must_use]
-    pub fn spans_meet(&self, physical: &str, time: (i64, i64)) -> bool {
-        let meets = |(from, to): &(i64, i64)| *from <= time.1 && *to >= time.0;
+    pub fn column_spans_overlap(&self, physical: &str, time: (i64, i64)) -> bool {
+        let overlaps = |(from, to): &(i64, i64)| *from <= time.1 && *to >= time.0;
         let spans = self.column_spans.get(physical);
-        spans.is_none_or(|spans| spans.iter().any(meets))
+        spans.is_none_or(|spans| spans.iter().any(overlaps))
     }
 
     /// Returns a predicate for whether the file has a physical column, optimised for the expected number of calls.
-    pub fn column_test(&self, calls: usize) -> impl Fn(&str) -> bool {
+    pub fn column_lookup(&self, calls: usize) -> impl Fn(&str) -> bool {
         /// Fewer searches take less time than building a set.
-        const INDEXED_CALLS_MIN: usize = 32;
+        const MIN_CALLS_FOR_SET: usize = 32;
         let names = || self.columns.iter().map(|column| column.physical.as_str());
-        let set: Option<HashSet<&str>> = (calls >= INDEXED_CALLS_MIN).then(|| names().collect());
+        let set: Option<HashSet<&str>> = (calls >= MIN_CALLS_FOR_SET).then(|| names().collect());
         move |physical| match &set {
             Some(set) => set.contains(physical),
             None => names().any(|name| name == physical),

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::change::Change;
+use super::change::SchemaChange;
 use super::database::PolicyChange;
 use super::record::Privilege;
 use super::transaction::{encode, query_key, with_number};
@@ -21,7 +21,7 @@ use crate::clock::Version;
 use crate::clock::migrated::MigrationVersions;
 use crate::error::{MigrationError, Result};
 
-pub(crate) use changes::Author;
+pub(crate) use changes::ChangeAuthor;
 
 /// The open migration, or the last one.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -35,7 +35,8 @@ pub struct Migration {
     /// The version of the data that the latest run copies.
     pub last_run: Option<Version>,
     /// Facts by which the other server is recognised.
-    pub source_marks: BTreeSet<String>,
+    #[serde(rename = "source_marks")]
+    pub source_fingerprints: BTreeSet<String>,
     /// By the name here.
     pub databases: BTreeMap<String, MigratedDatabase>,
     pub users: BTreeMap<String, MigratedUser>,
@@ -81,7 +82,8 @@ pub struct SourceLink {
     /// The other server has dropped the database.
     pub is_removed: bool,
     /// Some step has selected all its policies and times.
-    pub was_selected_whole: bool,
+    #[serde(rename = "was_selected_whole")]
+    pub was_fully_selected: bool,
     pub run: Option<RunRecord>,
 }
 
@@ -134,9 +136,11 @@ pub enum PrivilegeEdit {
 pub enum MigrationStep {
     /// Opens a migration unless one is open.
     Open {
-        source_marks: BTreeSet<String>,
+        #[serde(rename = "source_marks")]
+        source_fingerprints: BTreeSet<String>,
         /// Allows recreating users that earlier migrations created.
-        forgets_users: bool,
+        #[serde(rename = "forgets_users")]
+        reset_users: bool,
     },
     /// Assigns the version of a run whose source is from this time.
     BeginRun {
@@ -153,7 +157,7 @@ pub enum MigrationStep {
     /// Changes the schema on behalf of the other server, unless a client has changed it since `revision`.
     Apply {
         revision: u64,
-        change: Box<Change>,
+        change: Box<SchemaChange>,
     },
     /// Removes what was copied into a range of time before a run. Nanoseconds, both ends included.
     Replace {
@@ -233,7 +237,7 @@ impl Migration {
         if latest.is_some_and(|latest| latest.version == run) {
             return Ok(());
         }
-        Err(MigrationError::LaterRun(database.to_string()).into())
+        Err(MigrationError::SupersededRun(database.to_string()).into())
     }
 }
 

@@ -30,10 +30,10 @@ pub struct Rename {
 /// change of one takes longer the more renames there have been.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Rename>", into = "Vec<Rename>")]
-pub struct MeasurementNames(Arc<Mapping>);
+pub struct MeasurementNames(Arc<NameMapping>);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Mapping {
+struct NameMapping {
     renames: VectorSync<Rename>,
     /// Stored names by current name. All other names map to themselves.
     stored: RedBlackTreeMapSync<String, String>,
@@ -115,7 +115,7 @@ impl MeasurementNames {
     }
 
     /// Ends the forwarding of an old name. Returns the index of the rename that this has changed.
-    pub(crate) fn release(&mut self, name: &str) -> Option<usize> {
+    pub(crate) fn stop_forwarding(&mut self, name: &str) -> Option<usize> {
         let (_, index) = *self.0.old.get(name)?;
         let rename = Arc::make_mut(&mut self.0).renames.get_mut(index)?;
         rename.forward_until_ns = 0;
@@ -141,8 +141,8 @@ impl MeasurementNames {
         mapping.renames.push_back_mut(rename);
     }
 
-    fn swap(&mut self, one: &str, other: &str) {
-        let swapped = [(one, self.stored(other)), (other, self.stored(one))];
+    fn swap(&mut self, first: &str, second: &str) {
+        let swapped = [(first, self.stored(second)), (second, self.stored(first))];
         let swapped = swapped.map(|(name, stored)| (name.to_string(), stored.to_string()));
         let mapping = Arc::make_mut(&mut self.0);
         for (name, stored) in swapped {
@@ -183,19 +183,19 @@ mod tests {
     }
 
     #[test]
-    fn old_names_follow_their_measurement_until_they_are_taken() {
+    fn old_name_is_forwarded_until_expired_or_reused() {
         let mut names = names_after(&[("a", "b"), ("b", "c"), ("x", "b")]);
         assert_eq!((names.stored("c"), names.stored("b")), ("a", "x"));
         assert_eq!(names.stored("a"), "a~0000000000000001");
         assert_eq!(names.forwarded("a", 9), Some("c"));
         assert_eq!(names.forwarded("a", 10), None);
         assert_eq!(names.forwarded("b", 9), None);
-        names.release("a");
+        names.stop_forwarding("a");
         assert_eq!(names.forwarded("a", 9), None);
     }
 
     #[test]
-    fn old_name_is_forwarded_to_the_measurement_that_replaced_its_target() {
+    fn old_name_forwards_to_replacement_of_its_target() {
         let names = names_after(&[("a", "b"), ("x", "b"), ("y", "b"), ("b", "c")]);
         for old in ["a", "x", "y", "b"] {
             assert_eq!(names.forwarded(old, 9), Some("c"), "{old}");
@@ -204,7 +204,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn writes_are_never_forwarded_to_a_generated_or_old_name(
+        fn writes_never_forward_to_generated_or_old_name(
             renames in proptest::collection::vec(("[a-d]", "[a-d]"), 0..12),
         ) {
             let renames: Vec<_> = renames.into_iter().filter(|(from, to)| from != to).collect();

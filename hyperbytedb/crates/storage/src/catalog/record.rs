@@ -59,8 +59,12 @@ impl MeasurementScope {
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         match (self, other) {
-            (MeasurementScope::Fields(own, fields), MeasurementScope::Fields(name, others)) => {
-                own == name && others.iter().all(|field| fields.contains(field))
+            (
+                MeasurementScope::Fields(measurement, fields),
+                MeasurementScope::Fields(other_measurement, other_fields),
+            ) => {
+                measurement == other_measurement
+                    && other_fields.iter().all(|field| fields.contains(field))
             }
             (MeasurementScope::All, _) => other.fields().is_none(),
             _ => self == other,
@@ -102,7 +106,7 @@ impl SeriesPredicate {
                 message: error.to_string(),
             }),
         };
-        let all =
+        let compile_all =
             |list: &[SeriesPredicate]| list.iter().map(Self::filter).collect::<Result<Vec<_>>>();
         Ok(match self {
             SeriesPredicate::All => SeriesFilter::Const(true),
@@ -110,8 +114,8 @@ impl SeriesPredicate {
             SeriesPredicate::NotEqual(key, value) => equal(key, value).negated(),
             SeriesPredicate::Match(key, pattern) => matching(key, pattern)?,
             SeriesPredicate::NotMatch(key, pattern) => matching(key, pattern)?.negated(),
-            SeriesPredicate::And(list) => SeriesFilter::And(all(list)?),
-            SeriesPredicate::Or(list) => SeriesFilter::Or(all(list)?),
+            SeriesPredicate::And(list) => SeriesFilter::And(compile_all(list)?),
+            SeriesPredicate::Or(list) => SeriesFilter::Or(compile_all(list)?),
         })
     }
 }
@@ -139,7 +143,8 @@ pub struct Tombstone {
     /// Rises with each tombstone that this node receives.
     pub seq: u64,
     /// The last WAL entry when this node received it.
-    pub log_position: u64,
+    #[serde(rename = "log_position")]
+    pub wal_position: u64,
 }
 
 #[expect(
@@ -241,7 +246,8 @@ pub struct BackfillProgress {
     /// The error of the latest attempt, if it failed.
     pub error: Option<String>,
     /// The first reason for which points could not be written and are missing.
-    pub refused: Option<String>,
+    #[serde(rename = "refused")]
+    pub rejection: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -260,7 +266,7 @@ pub enum BackfillState {
 pub struct Subscription {
     pub name: String,
     pub policy: String,
-    /// `ALL` or `ANY`.
+    /// `ALL` or `MATCH_ALL_REGEX`.
     pub mode: String,
     pub destinations: Vec<String>,
 }
@@ -292,10 +298,10 @@ impl Privilege {
     #[must_use]
     pub fn without(self, revoked: Privilege) -> Privilege {
         match (self, revoked) {
-            (kept, Privilege::None) => kept,
+            (granted, Privilege::None) => granted,
             (Privilege::All, Privilege::Read) => Privilege::Write,
             (Privilege::All, Privilege::Write) => Privilege::Read,
-            (kept, revoked) if revoked != Privilege::All && kept != revoked => kept,
+            (granted, revoked) if revoked != Privilege::All && granted != revoked => granted,
             _ => Privilege::None,
         }
     }
@@ -312,7 +318,7 @@ mod field_type {
 
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FieldType, D::Error> {
         let text = String::deserialize(deserializer)?;
-        FieldType::named(&text)
+        FieldType::from_name(&text)
             .ok_or_else(|| D::Error::custom(format!("unknown field type {text}")))
     }
 }
@@ -325,7 +331,7 @@ mod tests {
     use points::TagSet;
 
     #[test]
-    fn revoking_takes_away_what_was_granted_and_no_more() {
+    fn revoke_removes_only_named_privilege() {
         assert_eq!(All.without(Read), Write);
         assert_eq!(All.without(Write), Read);
         assert_eq!(Read.without(Write), Read);
@@ -335,25 +341,25 @@ mod tests {
     }
 
     #[test]
-    fn a_scope_covers_what_is_part_of_it() {
-        let one = MeasurementScope::One("m".into());
+    fn scope_covers_narrower_scopes() {
+        let single = MeasurementScope::One("m".into());
         let fields = |names: &[&str]| {
             let names = names.iter().map(ToString::to_string);
             MeasurementScope::Fields("m".into(), names.collect())
         };
-        assert!(MeasurementScope::All.covers(&one));
-        assert!(one.covers(&one));
-        assert!(!one.covers(&MeasurementScope::All));
+        assert!(MeasurementScope::All.covers(&single));
+        assert!(single.covers(&single));
+        assert!(!single.covers(&MeasurementScope::All));
         assert!(fields(&["f", "g"]).covers(&fields(&["g"])));
         assert!(!fields(&["f"]).covers(&fields(&["f", "g"])));
-        assert!(!fields(&["f"]).covers(&one));
+        assert!(!fields(&["f"]).covers(&single));
         // The types of the fields would not be free any more.
-        assert!(!one.covers(&fields(&["f"])));
+        assert!(!single.covers(&fields(&["f"])));
         assert!(!MeasurementScope::All.covers(&fields(&["f"])));
     }
 
     #[test]
-    fn an_absent_tag_is_the_empty_value() {
+    fn absent_tag_matches_empty_value() {
         let key = encode_key(&TagSet(vec![("host".into(), "a".into())]));
         let matches = |predicate: SeriesPredicate| predicate.filter().unwrap().matches_key(&key);
         assert!(matches(SeriesPredicate::Equal(

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::applied::{Applied, AppliedResult};
+use crate::catalog::applied::{AppliedResult, LastApplied};
 use crate::catalog::database::Database;
 use crate::catalog::migration::Migration;
 use crate::catalog::record::{Tombstone, User};
@@ -10,7 +10,7 @@ use crate::catalog::record::{Tombstone, User};
 /// Everything that the Raft log determines: equal on all nodes at the same position.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SchemaSnapshot {
-    pub applied: Applied,
+    pub applied: LastApplied,
     /// By name.
     pub databases: Vec<Database>,
     /// In the order in which they were created.

@@ -5,15 +5,15 @@
 use rocksdb::WriteBatch;
 use serde::Serialize;
 
-use super::applied::{Applied, AppliedResult, RESULTS_KEPT};
+use super::applied::{AppliedResult, LastApplied, MAX_RETAINED_RESULTS};
 use super::database::Database;
 use super::file::FileEntry;
 use super::names::MeasurementNames;
 use super::record::{LastRun, TableName, Tombstone, User};
 use super::{
-    APPLIED, CLOCK, DATABASE, FILE, FORMAT_ALTERED, FORMAT_RENAME_RECORDS, FORMAT_WITH_FIELDS,
-    GARBAGE, Garbage, IDENTITY, Identity, LAST_RUN, NEW, POSITION, Position, RENAME, RESULT,
-    SERIES, SUMS, SYNCING, TABLE, TOMBSTONE, TableRecord, USER, WATERMARKS,
+    APPLIED, CLOCK, CatalogIdentity, DATABASE, FILE, FORMAT_ALTERED, FORMAT_RENAME_RECORDS,
+    FORMAT_WITH_FIELDS, FlushPosition, GARBAGE, GarbageRecord, IDENTITY, LAST_RUN, NEW, POSITION,
+    RENAME, RESULT, SERIES, SUMS, SYNCING, TABLE, TOMBSTONE, TableRecord, USER, WATERMARKS,
 };
 use crate::clock::trust::ClockRecord;
 use crate::wal::Watermarks;
@@ -23,7 +23,7 @@ use crate::wal::Watermarks;
 pub struct CatalogTransaction {
     pub(super) batch: WriteBatch,
     /// The identity that the transaction gives the catalog.
-    pub(super) identity: Option<Identity>,
+    pub(super) identity: Option<CatalogIdentity>,
     /// The format that the catalog needs at least for these records.
     pub(super) format: u64,
 }
@@ -70,11 +70,11 @@ impl CatalogTransaction {
         self.batch.size_in_bytes()
     }
 
-    pub fn position(&mut self, position: &Position) {
+    pub fn position(&mut self, position: &FlushPosition) {
         self.batch.put([POSITION], encode(position));
     }
 
-    pub fn identity(&mut self, identity: &Identity) {
+    pub fn identity(&mut self, identity: &CatalogIdentity) {
         self.batch.put([IDENTITY], encode(identity));
         self.identity = Some(*identity);
     }
@@ -84,7 +84,7 @@ impl CatalogTransaction {
     }
 
     /// Records whether anything was ever created here.
-    pub fn new_here(&mut self, is_new: bool) {
+    pub fn set_new(&mut self, is_new: bool) {
         match is_new {
             true => self.batch.put([NEW], []),
             false => self.batch.delete([NEW]),
@@ -99,14 +99,14 @@ impl CatalogTransaction {
         }
     }
 
-    pub fn applied(&mut self, applied: &Applied) {
+    pub fn applied(&mut self, applied: &LastApplied) {
         self.batch.put([APPLIED], encode(applied));
     }
 
     /// Adds a result, which replaces the oldest one.
     pub fn applied_result(&mut self, result: &AppliedResult) {
-        let place = with_number(vec![RESULT], result.index % RESULTS_KEPT);
-        self.batch.put(place, encode(result));
+        let key = with_number(vec![RESULT], result.index % MAX_RETAINED_RESULTS);
+        self.batch.put(key, encode(result));
     }
 
     pub fn clock(&mut self, record: &ClockRecord) {
@@ -180,15 +180,15 @@ impl CatalogTransaction {
     }
 
     pub fn series(&mut self, table: &TableName, key: &[u8]) {
-        let mut full = table_key(SERIES, table);
-        full.extend_from_slice(key);
-        self.batch.put(full, []);
+        let mut series_key = table_key(SERIES, table);
+        series_key.extend_from_slice(key);
+        self.batch.put(series_key, []);
     }
 
     pub fn remove_series(&mut self, table: &TableName, key: &[u8]) {
-        let mut full = table_key(SERIES, table);
-        full.extend_from_slice(key);
-        self.batch.delete(full);
+        let mut series_key = table_key(SERIES, table);
+        series_key.extend_from_slice(key);
+        self.batch.delete(series_key);
     }
 
     /// Replaces the files `removed` by the files `added`. The removed ones become garbage.
@@ -199,7 +199,7 @@ impl CatalogTransaction {
         added: impl Iterator<Item = &'a FileEntry>,
     ) {
         for file in removed {
-            self.forget_file(table, file);
+            self.remove_file_entry(table, file);
             self.garbage(file);
         }
         for file in added {
@@ -209,7 +209,7 @@ impl CatalogTransaction {
     }
 
     /// Removes a file from the catalog that stays on disk.
-    pub fn forget_file(&mut self, table: &TableName, file: &FileEntry) {
+    pub fn remove_file_entry(&mut self, table: &TableName, file: &FileEntry) {
         for kind in [FILE, SUMS] {
             self.batch
                 .delete(with_number(table_key(kind, table), file.id));
@@ -218,7 +218,7 @@ impl CatalogTransaction {
 
     /// Marks a file for removal from disk.
     pub fn garbage(&mut self, file: &FileEntry) {
-        let garbage = Garbage { id: file.id };
+        let garbage = GarbageRecord { id: file.id };
         self.batch
             .put(database_key(GARBAGE, &file.path), encode(&garbage));
     }

@@ -8,14 +8,14 @@ use super::record::{MeasurementScope, SeriesPredicate, Tombstone};
 use super::transaction::encode;
 use super::{
     Catalog, CatalogTransaction, FORMAT, FORMAT_ALTERED, FORMAT_LATEST, FORMAT_VERSION, TOMBSTONE,
-    cut_off, decode, split_table_key,
+    decode, split_table_key, truncated_key_error,
 };
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 
 /// A tombstone in format 1, where it belonged to a table.
 #[derive(Debug, Deserialize)]
-struct TombstoneOfTable {
+struct TombstoneV1 {
     version: Version,
     series: SeriesPredicate,
     min_time: i64,
@@ -24,27 +24,27 @@ struct TombstoneOfTable {
 
 impl Catalog {
     /// Converts records of an earlier version to the current format, which that version can no longer read.
-    /// `log_position` is the last entry of the WAL.
+    /// `wal_position` is the last entry of the WAL.
     ///
     /// # Errors
     /// When the records come from a later version, are corrupt or cannot be written.
-    pub fn upgrade(&self, log_position: u64) -> Result<()> {
+    pub fn upgrade(&self, wal_position: u64) -> Result<()> {
         match self.format()? {
             FORMAT_ALTERED => return self.extract_renames(),
             FORMAT_VERSION..=FORMAT_LATEST => return Ok(()),
             1 => {}
             format => {
-                return Err(StorageError::LaterFormat {
+                return Err(StorageError::NewerFormat {
                     format,
-                    known: FORMAT_LATEST,
+                    supported: FORMAT_LATEST,
                 });
             }
         }
         let mut tombstones = Vec::new();
         let mut changes = CatalogTransaction::default();
         self.kv.scan_prefix(&[TOMBSTONE], |key, value| {
-            let (table, _) = split_table_key(key).ok_or_else(|| cut_off("a delete"))?;
-            let old: TombstoneOfTable = decode(&table.measurement, value)?;
+            let (table, _) = split_table_key(key).ok_or_else(|| truncated_key_error("a delete"))?;
+            let old: TombstoneV1 = decode(&table.measurement, value)?;
             tombstones.push((table, old));
             changes.batch.delete(key);
             Ok(())
@@ -61,7 +61,7 @@ impl Catalog {
                 min_time: old.min_time,
                 max_time: old.max_time,
                 seq,
-                log_position,
+                wal_position,
             };
             changes.tombstone(&table.database, &tombstone);
         }

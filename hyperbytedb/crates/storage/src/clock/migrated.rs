@@ -40,12 +40,12 @@ pub struct MigrationVersions {
 
 impl MigrationVersions {
     /// The number of migrations that the band has room for.
-    pub(crate) const COUNT_MAX: u32 = ((BAND_END - BAND_START) / RANGE_LENGTH) as u32;
+    pub(crate) const MAX_MIGRATIONS: u32 = ((BAND_END - BAND_START) / RANGE_LENGTH) as u32;
 
     /// The range of a migration. The first one has the number 1.
     #[must_use]
     pub(crate) fn new(number: u32, opened: Version) -> Self {
-        let first = BAND_END - u64::from(number.clamp(1, Self::COUNT_MAX)) * RANGE_LENGTH;
+        let first = BAND_END - u64::from(number.clamp(1, Self::MAX_MIGRATIONS)) * RANGE_LENGTH;
         Self {
             first: Version(first),
             end: Version(first + RANGE_LENGTH),
@@ -64,7 +64,7 @@ impl MigrationVersions {
         let counter = (now.0 >> NODE_BITS) & ((1 << COUNTER_BITS) - 1);
         let millis = now.millis().max(self.opened_ms);
         // Tick 0 belongs to snapshots.
-        self.at(millis, (counter + 1).min((1 << TICK_BITS) - 1))
+        self.version_at(millis, (counter + 1).min((1 << TICK_BITS) - 1))
     }
 
     /// The version of the other server's state at a time, in nanoseconds since 1970. It is above the copies that had
@@ -75,10 +75,10 @@ impl MigrationVersions {
         if millis < self.opened_ms {
             return self.first;
         }
-        self.at(millis + 1, 0)
+        self.version_at(millis + 1, 0)
     }
 
-    fn at(&self, millis: u64, tick: u64) -> Version {
+    fn version_at(&self, millis: u64, tick: u64) -> Version {
         let offset = EARLY_RUNS + ((millis - self.opened_ms) << TICK_BITS) + tick;
         // Room remains for runs, each of which needs a higher version than the last.
         Version(self.first.0 + offset.min(RANGE_LENGTH - EARLY_RUNS))
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn later_migration_has_lower_versions() {
-        let [first, second, last] = [1, 2, MigrationVersions::COUNT_MAX]
+        let [first, second, last] = [1, 2, MigrationVersions::MAX_MIGRATIONS]
             .map(|number| MigrationVersions::new(number, clock(0, 0)));
         assert_eq!(
             (first.end, second.end),

@@ -16,11 +16,11 @@ use serde::{Deserialize, Serialize};
 const MINUTE_NS: i64 = 60_000_000_000;
 
 /// 2020: a clock that shows less has not been set yet.
-const SET_NS: i64 = 18_262 * DAY_NS;
+const MIN_VALID_TIME_NS: i64 = 18_262 * DAY_NS;
 /// How far the wall clock may drift from the monotonic clock between two checks.
-const DRIFT_MAX_NS: i64 = HOUR_NS;
+const MAX_DRIFT_NS: i64 = HOUR_NS;
 /// How far the clock may advance while the node is off, which nothing measures.
-const DOWNTIME_MAX_NS: i64 = 7 * DAY_NS;
+const MAX_DOWNTIME_NS: i64 = 7 * DAY_NS;
 /// The running time after which a steady suspect clock counts as right.
 const PROBATION: Duration = Duration::from_secs(24 * 3600);
 
@@ -61,17 +61,17 @@ impl ClockRecord {
 
 /// An earlier reading, from which the current time is predicted.
 #[derive(Debug, Clone, Copy)]
-struct Reference {
+struct ClockReference {
     reading: ClockReading,
     /// How far the clock may be ahead of the prediction.
     tolerance_ns: i64,
 }
 
-impl Reference {
+impl ClockReference {
     fn measured(reading: ClockReading) -> Self {
         Self {
             reading,
-            tolerance_ns: DRIFT_MAX_NS,
+            tolerance_ns: MAX_DRIFT_NS,
         }
     }
 
@@ -81,7 +81,7 @@ impl Reference {
                 wall_ns,
                 monotonic: start,
             },
-            tolerance_ns: DOWNTIME_MAX_NS,
+            tolerance_ns: MAX_DOWNTIME_NS,
         }
     }
 
@@ -104,8 +104,8 @@ impl Reference {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Suspect {
-    reference: Reference,
+struct SuspectClock {
+    reference: ClockReference,
     steady: Duration,
 }
 
@@ -113,22 +113,22 @@ struct Suspect {
 #[derive(Debug, Default)]
 pub struct ClockTrust {
     /// `None` until a node without data has seen a clock that is set.
-    trusted: Option<Reference>,
-    suspect: Option<Suspect>,
+    trusted: Option<ClockReference>,
+    suspect: Option<SuspectClock>,
 }
 
 impl ClockTrust {
     /// The state at the start of a node.
     pub fn resume(record: ClockRecord, start: Instant) -> Self {
-        let mut trusted = Reference::before_start(record.trusted_ns, start);
+        let mut trusted = ClockReference::before_start(record.trusted_ns, start);
         if record.suspect.is_some() {
             // A clock that was wrong gets no benefit of the doubt: it may only be less wrong now.
-            trusted.tolerance_ns = DRIFT_MAX_NS;
+            trusted.tolerance_ns = MAX_DRIFT_NS;
         }
         Self {
-            trusted: (record.trusted_ns >= SET_NS).then_some(trusted),
-            suspect: record.suspect.map(|suspect| Suspect {
-                reference: Reference::before_start(suspect.wall_ns, start),
+            trusted: (record.trusted_ns >= MIN_VALID_TIME_NS).then_some(trusted),
+            suspect: record.suspect.map(|suspect| SuspectClock {
+                reference: ClockReference::before_start(suspect.wall_ns, start),
                 steady: Duration::from_secs(suspect.steady_secs),
             }),
         }
@@ -136,14 +136,14 @@ impl ClockTrust {
 
     /// Takes a reading into account. Returns true if points may be expired by it.
     pub fn check(&mut self, now: ClockReading) -> bool {
-        if now.wall_ns < SET_NS {
+        if now.wall_ns < MIN_VALID_TIME_NS {
             // Such a time expires nothing, and setting the clock later is no jump.
             return true;
         }
         match self.steady_time_if_suspect(now) {
             Some(steady) if steady < PROBATION => {
-                let reference = Reference::measured(now);
-                self.suspect = Some(Suspect { reference, steady });
+                let reference = ClockReference::measured(now);
+                self.suspect = Some(SuspectClock { reference, steady });
                 false
             }
             _ => {
@@ -157,7 +157,7 @@ impl ClockTrust {
     fn steady_time_if_suspect(&self, now: ClockReading) -> Option<Duration> {
         match self.suspect {
             Some(suspect) if suspect.reference.has_jumped_ahead(now) => Some(Duration::ZERO),
-            Some(suspect) if suspect.reference.lead_ns(now) >= -DRIFT_MAX_NS => {
+            Some(suspect) if suspect.reference.lead_ns(now) >= -MAX_DRIFT_NS => {
                 Some(suspect.steady + suspect.reference.age(now.monotonic))
             }
             _ => self
@@ -169,7 +169,7 @@ impl ClockTrust {
 
     /// Accepts a reading as right.
     pub fn confirm(&mut self, now: ClockReading) {
-        self.trusted = Some(Reference::measured(now));
+        self.trusted = Some(ClockReference::measured(now));
         self.suspect = None;
     }
 
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn clock_that_jumped_is_trusted_after_a_steady_day() {
+    fn jumped_clock_is_trusted_after_one_steady_day() {
         let mut node = Node::new();
         assert!(node.run(5));
         assert!(!node.jump(400 * DAY_NS));
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn restart_keeps_suspicion_of_a_jump_shorter_than_a_plausible_downtime() {
+    fn short_jump_stays_suspect_after_restart() {
         let mut node = Node::new();
         assert!(!node.jump(3 * DAY_NS));
         assert!(!node.restart(0));
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn restart_with_a_smaller_error_keeps_suspicion() {
+    fn smaller_error_after_restart_stays_suspect() {
         let mut node = Node::new();
         assert!(!node.jump(400 * DAY_NS));
         assert!(!node.restart(-395 * DAY_NS));
@@ -287,14 +287,14 @@ mod tests {
     }
 
     #[test]
-    fn clock_that_returns_to_an_earlier_future_is_suspect() {
+    fn jump_forward_after_jump_back_is_suspect() {
         let mut node = Node::new();
         assert!(node.jump(-900 * DAY_NS));
         assert!(!node.jump(900 * DAY_NS));
     }
 
     #[test]
-    fn clock_that_is_set_late_is_compared_with_the_time_before_the_start() {
+    fn clock_set_late_is_compared_with_time_before_restart() {
         for (days, is_trusted) in [(6, true), (8, false)] {
             let mut node = Node::new();
             assert!(node.restart(-NOON));

@@ -42,25 +42,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::Version;
-use crate::compaction::Limits;
+use crate::compaction::CompactionLimits;
 use crate::files::{FAN_OUT, FileHandle, Slot};
 use crate::metrics::COMPACTION_KINDS;
 
 /// The maximum number of files that one compaction reads.
-const INPUTS_MAX: usize = 64;
+const MAX_INPUT_FILES: usize = 64;
 /// The maximum number of files of similar size that are compacted at once.
-const TIER_MAX: usize = 16;
+const MAX_TIER_FILES: usize = 16;
 /// The maximum number of files that one compaction writes.
-const PIECES_MAX: u64 = 8;
+const MAX_OUTPUT_FILES: u64 = 8;
 /// Milliseconds after the end of a wide slot's time before the slot is created.
 const WIDEN_AFTER_MS: u64 = 24 * 3_600_000;
 /// Late rows are compacted into a wide file at once if there is at least one for this many rows of the file.
-const LATE_SHARE: u64 = 16;
+const LATE_ROW_RATIO: u64 = 16;
 /// Fewer late rows wait longer: this time, multiplied by the rows needed and divided by the rows there are.
 /// Milliseconds.
-const LATE_MS: u64 = 24 * 3_600_000;
+const LATE_ROW_DELAY_MS: u64 = 24 * 3_600_000;
 /// The maximum wait of late rows, in milliseconds.
-const LATE_MAX_MS: u64 = 30 * 24 * 3_600_000;
+const MAX_LATE_ROW_DELAY_MS: u64 = 30 * 24 * 3_600_000;
 
 /// The properties of a file that the picker needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,11 +76,11 @@ pub(crate) struct FileInfo {
     /// When its latest row arrived, in milliseconds since 1970.
     pub arrived_ms: u64,
     /// The file cannot be read, so it stays as it is.
-    pub is_damaged: bool,
+    pub is_corrupt: bool,
 }
 
 impl FileInfo {
-    pub fn of(file: &FileHandle, is_damaged: bool) -> Self {
+    pub fn new(file: &FileHandle, is_corrupt: bool) -> Self {
         Self {
             id: file.id,
             rows: file.rows,
@@ -91,11 +91,11 @@ impl FileInfo {
             min_version: file.min_version,
             max_version: file.max_version,
             arrived_ms: file.arrived_ms(),
-            is_damaged,
+            is_corrupt,
         }
     }
 
-    fn order(&self) -> (Version, u64) {
+    fn sort_key(&self) -> (Version, u64) {
         (self.max_version, self.id)
     }
 
@@ -110,22 +110,22 @@ impl FileInfo {
 
 /// The reason for a compaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum CompactionKind {
     /// Compacts files of similar size while their slot receives writes.
     Tier,
     /// Compacts all files of an idle slot.
-    Settle,
+    Final,
     /// Compacts late rows with the files that they overlap.
-    Absorb,
+    LateRows,
     /// Joins slots into a wider one.
     Widen,
     /// Splits a wide file into narrower ones, where many other rows are.
     Split,
     /// Rewrites one file without its deleted points.
-    Clean,
+    Purge,
 }
 
-impl Kind {
+impl CompactionKind {
     /// The name in metrics, in the order of declaration.
     pub fn name(self) -> &'static str {
         COMPACTION_KINDS[self as usize]
@@ -134,64 +134,64 @@ impl Kind {
 
 /// Files that are to be rewritten, as one file or as several consecutive ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Job {
-    pub kind: Kind,
+pub(crate) struct CompactionJob {
+    pub kind: CompactionKind,
     /// Ids of files.
     pub inputs: Vec<u64>,
-    pub cut: Cut,
+    pub layout: OutputLayout,
 }
 
 /// Consecutive spans of time, each for one file. The first file also takes all earlier rows, and the last one all later
 /// rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Cut {
+pub(crate) struct OutputLayout {
     /// Nanoseconds since 1970.
     pub start: i64,
     /// Nanoseconds of each span.
     pub length: i64,
-    pub pieces: u64,
+    pub file_count: u64,
 }
 
-impl Cut {
+impl OutputLayout {
     /// One file for a slot.
-    pub fn whole(slot: Slot, partition_ns: i64) -> Self {
+    pub fn single_file(slot: Slot, partition_ns: i64) -> Self {
         Self {
             start: slot.start(partition_ns),
             length: slot.length(partition_ns),
-            pieces: 1,
+            file_count: 1,
         }
     }
 
     /// Splits a slot into the narrower ones that it consists of.
-    fn narrower(slot: Slot, partition_ns: i64) -> Self {
+    fn by_child_slots(slot: Slot, partition_ns: i64) -> Self {
         Self {
             length: slot.length(partition_ns) / FAN_OUT,
-            pieces: FAN_OUT as u64,
-            ..Self::whole(slot, partition_ns)
+            file_count: FAN_OUT as u64,
+            ..Self::single_file(slot, partition_ns)
         }
     }
 
     /// The start time of an output file.
-    pub fn start_of(&self, piece: u64) -> i64 {
-        let piece = i64::try_from(piece).unwrap_or(i64::MAX);
-        self.start.saturating_add(self.length.saturating_mul(piece))
+    pub fn start_time(&self, index: u64) -> i64 {
+        let index = i64::try_from(index).unwrap_or(i64::MAX);
+        self.start.saturating_add(self.length.saturating_mul(index))
     }
 
     /// The index of the output file that contains a time.
-    pub fn piece(&self, time: i64) -> u64 {
-        let since = i128::from(time) - i128::from(self.start);
-        let piece = since.div_euclid(self.length.max(1).into());
-        u64::try_from(piece).unwrap_or(0).min(self.pieces - 1)
+    pub fn file_index(&self, time: i64) -> u64 {
+        let offset = i128::from(time) - i128::from(self.start);
+        let index = offset.div_euclid(self.length.max(1).into());
+        u64::try_from(index).unwrap_or(0).min(self.file_count - 1)
     }
 
     /// Splits a time range into `file_count` spans of equal length.
-    fn even((from, to): (i64, i64), pieces: u64) -> Self {
+    fn even((from, to): (i64, i64), file_count: u64) -> Self {
         let span = i128::from(to) - i128::from(from) + 1;
-        let length = span.div_euclid(i128::from(pieces)) + 1;
+        let length = span.div_euclid(i128::from(file_count)) + 1;
         Self {
             start: from,
             length: i64::try_from(length).unwrap_or(i64::MAX),
-            pieces,
+            file_count,
         }
     }
 }
@@ -202,8 +202,8 @@ pub(crate) fn plan(
     files: &[FileInfo],
     now_ms: u64,
     keep_versions: bool,
-    limits: &Limits,
-) -> Option<Job> {
+    limits: &CompactionLimits,
+) -> Option<CompactionJob> {
     let picker = Picker {
         files,
         now_ms,
@@ -212,94 +212,99 @@ pub(crate) fn plan(
     };
     let slots = picker.slots();
     picker
-        .straddling(&slots)
-        .or_else(|| picker.tier(&slots))
-        .or_else(|| picker.settle(&slots))
-        .or_else(|| picker.absorb(&slots))
-        .or_else(|| picker.widen(&slots))
+        .pick_straddling(&slots)
+        .or_else(|| picker.pick_tiered(&slots))
+        .or_else(|| picker.pick_final(&slots))
+        .or_else(|| picker.pick_late_rows(&slots))
+        .or_else(|| picker.pick_widening(&slots))
 }
 
 /// The number of files in excess of those that each slot needs.
-pub(crate) fn debt(files: &[FileInfo], limits: &Limits) -> u64 {
+pub(crate) fn excess_files(files: &[FileInfo], limits: &CompactionLimits) -> u64 {
     let picker = Picker {
         files,
         now_ms: 0,
         keep_versions: false,
         limits,
     };
-    let needed = |filled: &Filled| 1 + 2 * filled.bytes() / limits.target_bytes.max(1);
-    let over = |filled: &Filled| (filled.files.len() as u64).saturating_sub(needed(filled));
-    picker.slots().iter().map(over).sum()
+    let needed = |group: &SlotFiles| 1 + 2 * group.bytes() / limits.target_bytes.max(1);
+    let excess = |group: &SlotFiles| (group.files.len() as u64).saturating_sub(needed(group));
+    picker.slots().iter().map(excess).sum()
 }
 
 struct Picker<'a> {
     files: &'a [FileInfo],
     now_ms: u64,
     keep_versions: bool,
-    limits: &'a Limits,
+    limits: &'a CompactionLimits,
 }
 
 /// A slot with its files in the order of versions. A corrupt file forms a group of its own, which separates the files
 /// before and after it.
-struct Filled {
+struct SlotFiles {
     slot: Slot,
     files: Vec<FileInfo>,
 }
 
-fn bytes_of(files: &[FileInfo]) -> u64 {
+fn total_bytes(files: &[FileInfo]) -> u64 {
     files.iter().map(|file| file.bytes).sum()
 }
 
-fn rows_of(files: &[FileInfo]) -> u64 {
+fn total_rows(files: &[FileInfo]) -> u64 {
     files.iter().map(|file| file.rows).sum()
 }
 
 /// The first and the last time of some files.
-fn span_of(files: &[FileInfo]) -> (i64, i64) {
+fn time_span(files: &[FileInfo]) -> (i64, i64) {
     let from = files.iter().map(|file| file.min_time).min();
     let to = files.iter().map(|file| file.max_time).max();
     (from.unwrap_or(i64::MAX), to.unwrap_or(i64::MIN))
 }
 
-impl Filled {
+impl SlotFiles {
     fn bytes(&self) -> u64 {
-        bytes_of(&self.files)
+        total_bytes(&self.files)
     }
 
     fn rows(&self) -> u64 {
-        rows_of(&self.files)
+        total_rows(&self.files)
     }
 
     /// The files in the order of time, grouped by overlap.
-    fn clusters(&self) -> Vec<Vec<FileInfo>> {
+    fn overlap_groups(&self) -> Vec<Vec<FileInfo>> {
         let mut by_time = self.files.clone();
         by_time.sort_unstable_by_key(|file| (file.time(), file.id));
         let mut clusters: Vec<Vec<FileInfo>> = Vec::new();
-        let mut reach = i64::MIN;
+        let mut max_time = i64::MIN;
         for file in by_time {
             match clusters.last_mut() {
-                Some(last) if file.min_time <= reach => last.push(file),
+                Some(last) if file.min_time <= max_time => last.push(file),
                 _ => clusters.push(vec![file]),
             }
-            reach = reach.max(file.max_time);
+            max_time = max_time.max(file.max_time);
         }
         clusters
     }
 }
 
 impl Picker<'_> {
-    fn slots(&self) -> Vec<Filled> {
-        let mut placed: Vec<(Slot, FileInfo)> = self
+    fn slots(&self) -> Vec<SlotFiles> {
+        let mut by_slot: Vec<(Slot, FileInfo)> = self
             .files
             .iter()
-            .map(|file| (Slot::of(file.time(), self.limits.partition_ns), *file))
+            .map(|file| {
+                (
+                    Slot::containing(file.time(), self.limits.partition_ns),
+                    *file,
+                )
+            })
             .collect();
-        placed.sort_unstable_by_key(|(slot, file)| (*slot, file.order()));
-        placed
-            .chunk_by(|a, b| a.0 == b.0 && !a.1.is_damaged && !b.1.is_damaged)
-            .map(|of_slot| Filled {
-                slot: of_slot[0].0,
-                files: of_slot.iter().map(|(_, file)| *file).collect(),
+        by_slot.sort_unstable_by_key(|(slot, file)| (*slot, file.sort_key()));
+        by_slot
+            .chunk_by(|a, b| a.0 == b.0 && !a.1.is_corrupt && !b.1.is_corrupt)
+            .map(|entries| SlotFiles {
+                slot: entries[0].0,
+                files: entries.iter().map(|(_, file)| *file).collect(),
             })
             .collect()
     }
@@ -310,8 +315,8 @@ impl Picker<'_> {
         self.now_ms.saturating_sub(latest.unwrap_or(0))
     }
 
-    fn is_at_rest(&self, filled: &Filled) -> bool {
-        self.age(&filled.files) >= self.limits.rest_ms
+    fn is_idle(&self, group: &SlotFiles) -> bool {
+        self.age(&group.files) >= self.limits.idle_ms
     }
 
     fn target_bytes(&self) -> u64 {
@@ -320,43 +325,44 @@ impl Picker<'_> {
 
     /// The number of files into which `bytes` bytes are split. It is a power of two, so that no file is more than twice
     /// the target size, and no two would fit into one.
-    fn pieces(&self, bytes: u64) -> u64 {
-        let pieces = bytes / self.target_bytes();
-        pieces.clamp(1, PIECES_MAX).next_power_of_two()
+    fn output_file_count(&self, bytes: u64) -> u64 {
+        let file_count = bytes / self.target_bytes();
+        file_count.clamp(1, MAX_OUTPUT_FILES).next_power_of_two()
     }
 
     /// Returns true if a file is much larger than the largest that compaction writes, and can be split.
     fn is_too_large(&self, file: &FileInfo) -> bool {
-        file.bytes > 2 * self.target_bytes() && self.can_be_cut(file.time())
+        file.bytes > 2 * self.target_bytes() && self.can_split(file.time())
     }
 
     /// Returns true if a range of time is longer than a hundred-thousandth of a partition, about a second of a day.
-    fn can_be_cut(&self, (from, to): (i64, i64)) -> bool {
-        let least = i128::from(self.limits.partition_ns / 100_000);
-        i128::from(to) - i128::from(from) > least
+    fn can_split(&self, (from, to): (i64, i64)) -> bool {
+        let min_length = i128::from(self.limits.partition_ns / 100_000);
+        i128::from(to) - i128::from(from) > min_length
     }
 
     /// Returns true if the files of a slot do not overlap, and no two neighbours would fit into one.
-    fn is_settled(&self, filled: &Filled) -> bool {
-        let clusters = filled.clusters();
-        let fit =
-            |pair: &[Vec<FileInfo>]| bytes_of(&pair[0]) + bytes_of(&pair[1]) <= self.target_bytes();
+    fn is_fully_compacted(&self, group: &SlotFiles) -> bool {
+        let clusters = group.overlap_groups();
+        let fit_in_one_file = |pair: &[Vec<FileInfo>]| {
+            total_bytes(&pair[0]) + total_bytes(&pair[1]) <= self.target_bytes()
+        };
         clusters.iter().all(|files| files.len() == 1)
-            && !clusters.windows(2).any(fit)
-            && !filled.files.iter().any(|file| self.is_too_large(file))
+            && !clusters.windows(2).any(fit_in_one_file)
+            && !group.files.iter().any(|file| self.is_too_large(file))
     }
 
     /// A file that comes between the inputs, so that compacting them would make older rows win over its own: one with
     /// rows of their times and versions, or one that was written together with an input. `None` if rows keep their
     /// versions.
-    fn between(&self, inputs: &[FileInfo]) -> Option<&FileInfo> {
+    fn find_interleaved(&self, inputs: &[FileInfo]) -> Option<&FileInfo> {
         let low = inputs.iter().map(|file| file.min_version).min()?;
         if self.keep_versions || low.is_migrated() || inputs.len() < 2 {
             return None;
         }
         let high = inputs.iter().map(|file| file.max_version).max()?;
-        let span = span_of(inputs);
-        let comes_between = |file: &&FileInfo| {
+        let span = time_span(inputs);
+        let is_interleaved = |file: &&FileInfo| {
             file.overlaps(span)
                 && inputs.iter().all(|input| input.id != file.id)
                 && (file.max_version > low && file.min_version <= high
@@ -364,26 +370,31 @@ impl Picker<'_> {
                         .iter()
                         .any(|input| input.max_version == file.max_version))
         };
-        self.files.iter().find(comes_between)
+        self.files.iter().find(is_interleaved)
     }
 
     /// Compacts files, or only the oldest ones if there are too many to be open at once, but at least as many as it
     /// takes for some to overlap.
-    fn job(&self, kind: Kind, slot: Slot, files: &[FileInfo]) -> Option<Job> {
+    fn build_job(
+        &self,
+        kind: CompactionKind,
+        slot: Slot,
+        files: &[FileInfo],
+    ) -> Option<CompactionJob> {
         let mut files = files.to_vec();
-        files.sort_unstable_by_key(FileInfo::order);
+        files.sort_unstable_by_key(FileInfo::sort_key);
         let overlap = |count: &usize| {
             let last = files[*count - 1].time();
             files[..*count - 1].iter().any(|file| file.overlaps(last))
         };
-        let least = (2..=files.len()).find(overlap).unwrap_or(2);
+        let min_count = (2..=files.len()).find(overlap).unwrap_or(2);
         let mut series = 0;
         let fits = |file: &&FileInfo| {
             series += file.series;
-            series <= self.limits.series_max
+            series <= self.limits.max_series
         };
-        let fitting = files.iter().take(INPUTS_MAX).take_while(fits).count();
-        let mut count = fitting.max(least).min(files.len());
+        let fitting = files.iter().take(MAX_INPUT_FILES).take_while(fits).count();
+        let mut count = fitting.max(min_count).min(files.len());
         // Files that were written together stay together. All files of a migration's run have one version.
         while count < files.len()
             && files[count].max_version == files[count - 1].max_version
@@ -392,74 +403,77 @@ impl Picker<'_> {
             count += 1;
         }
         let inputs = &files[..count];
-        let pieces = match kind {
+        let file_count = match kind {
             // The result will be compacted again, so it need not be split.
-            Kind::Tier => 1,
-            _ => self.pieces(bytes_of(inputs)),
+            CompactionKind::Tier => 1,
+            _ => self.output_file_count(total_bytes(inputs)),
         };
         let partition_ns = self.limits.partition_ns;
-        let cut = match (pieces, slot.level) {
-            (1, _) => Cut::whole(slot, partition_ns),
-            (pieces, 0) => Cut::even(span_of(inputs), pieces),
-            _ => Cut::narrower(slot, partition_ns),
+        let layout = match (file_count, slot.level) {
+            (1, _) => OutputLayout::single_file(slot, partition_ns),
+            (file_count, 0) => OutputLayout::even(time_span(inputs), file_count),
+            _ => OutputLayout::by_child_slots(slot, partition_ns),
         };
         let is_possible = count > 1
-            && !inputs.iter().any(|file| file.is_damaged)
-            && self.between(inputs).is_none();
-        is_possible.then(|| Job {
+            && !inputs.iter().any(|file| file.is_corrupt)
+            && self.find_interleaved(inputs).is_none();
+        is_possible.then(|| CompactionJob {
             kind,
             inputs: inputs.iter().map(|file| file.id).collect(),
-            cut,
+            layout,
         })
     }
 
     /// Splits one file into several, which changes no row's version.
-    fn split(file: &FileInfo, cut: Cut) -> Option<Job> {
-        (!file.is_damaged).then(|| Job {
-            kind: Kind::Split,
+    fn split(file: &FileInfo, layout: OutputLayout) -> Option<CompactionJob> {
+        (!file.is_corrupt).then(|| CompactionJob {
+            kind: CompactionKind::Split,
             inputs: vec![file.id],
-            cut,
+            layout,
         })
     }
 
     /// Splits a file that fits into no slot, for instance from times with longer partitions, at the end of its first
     /// slot.
-    fn straddling(&self, slots: &[Filled]) -> Option<Job> {
+    fn pick_straddling(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
         let partition_ns = self.limits.partition_ns;
-        slots.iter().find_map(|filled| {
-            let end = filled.slot.end(partition_ns);
-            let mut files = filled.files.iter();
-            let file = files.find(|file| file.max_time > end && !file.is_damaged)?;
-            let cut = Cut {
-                pieces: 2,
-                ..Cut::whole(filled.slot, partition_ns)
+        slots.iter().find_map(|group| {
+            let end = group.slot.end(partition_ns);
+            let mut files = group.files.iter();
+            let file = files.find(|file| file.max_time > end && !file.is_corrupt)?;
+            let layout = OutputLayout {
+                file_count: 2,
+                ..OutputLayout::single_file(group.slot, partition_ns)
             };
-            Self::split(file, cut)
+            Self::split(file, layout)
         })
     }
 
     /// Finds the smallest size class with enough consecutive files in a slot; smaller files among them are included.
-    fn tier(&self, slots: &[Filled]) -> Option<Job> {
+    fn pick_tiered(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
         let class = |file: &FileInfo| file.rows.max(1).ilog(4);
-        let least = self.limits.files_min.max(2);
-        let mut crowded: Vec<&Filled> = slots
+        let min_files = self.limits.min_files.max(2);
+        let mut crowded: Vec<&SlotFiles> = slots
             .iter()
-            .filter(|own| own.files.len() >= least)
+            .filter(|group| group.files.len() >= min_files)
             .collect();
-        crowded.sort_by_key(|own| std::cmp::Reverse(own.files.len()));
-        for filled in crowded {
-            if self.is_at_rest(filled) && filled.files.len() <= INPUTS_MAX {
+        crowded.sort_by_key(|group| std::cmp::Reverse(group.files.len()));
+        for group in crowded {
+            if self.is_idle(group) && group.files.len() <= MAX_INPUT_FILES {
                 // `pick_final` compacts all of them at once.
                 continue;
             }
-            let mut classes: Vec<u32> = filled.files.iter().map(class).collect();
+            let mut classes: Vec<u32> = group.files.iter().map(class).collect();
             classes.sort_unstable();
             classes.dedup();
-            for wanted in classes {
-                let is_in =
-                    |file: &FileInfo| class(file) <= wanted && file.bytes < self.target_bytes();
-                for run in filled.files.chunk_by(|a, b| is_in(a) == is_in(b)) {
-                    if !is_in(&run[0]) {
+            for size_class in classes {
+                let is_eligible =
+                    |file: &FileInfo| class(file) <= size_class && file.bytes < self.target_bytes();
+                for run in group
+                    .files
+                    .chunk_by(|a, b| is_eligible(a) == is_eligible(b))
+                {
+                    if !is_eligible(&run[0]) {
                         continue;
                     }
                     let mut bytes = 0;
@@ -469,15 +483,18 @@ impl Picker<'_> {
                     };
                     let fitting = run
                         .iter()
-                        .take(TIER_MAX.max(least))
+                        .take(MAX_TIER_FILES.max(min_files))
                         .take_while(fits)
                         .count();
                     let inputs = &run[..fitting];
-                    let of_class = inputs.iter().filter(|file| class(file) == wanted).count();
-                    if of_class < least {
+                    let count_in_class = inputs
+                        .iter()
+                        .filter(|file| class(file) == size_class)
+                        .count();
+                    if count_in_class < min_files {
                         continue;
                     }
-                    let job = self.job(Kind::Tier, filled.slot, inputs);
+                    let job = self.build_job(CompactionKind::Tier, group.slot, inputs);
                     if job.is_some() {
                         return job;
                     }
@@ -487,162 +504,173 @@ impl Picker<'_> {
         None
     }
     /// Compacts files of idle slots if they overlap, are more than necessary, or are too large.
-    fn settle(&self, slots: &[Filled]) -> Option<Job> {
-        let waiting = |own: &&Filled| self.is_at_rest(own) && !self.is_settled(own);
-        let mut waiting: Vec<&Filled> = slots.iter().filter(waiting).collect();
-        waiting.sort_by_key(|own| (std::cmp::Reverse(own.files.len()), -own.slot.index));
-        waiting.into_iter().find_map(|filled| {
-            let clusters = filled.clusters();
+    fn pick_final(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
+        let is_due = |group: &&SlotFiles| self.is_idle(group) && !self.is_fully_compacted(group);
+        let mut waiting: Vec<&SlotFiles> = slots.iter().filter(is_due).collect();
+        waiting.sort_by_key(|group| (std::cmp::Reverse(group.files.len()), -group.slot.index));
+        waiting.into_iter().find_map(|group| {
+            let clusters = group.overlap_groups();
             let overlapping = clusters.iter().filter(|files| files.len() > 1);
             overlapping
-                .filter_map(|files| self.apart(filled.slot, files))
+                .filter_map(|files| self.pick_overlapping(group.slot, files))
                 .next()
-                .or_else(|| self.together(filled.slot, &clusters))
-                .or_else(|| self.smaller(filled))
+                .or_else(|| self.pick_adjacent(group.slot, &clusters))
+                .or_else(|| self.pick_oversized(group))
         })
     }
 
     /// Compacts files that overlap, directly or through others. If they are too large to be compacted at once, splits
     /// the files that reach over several eighths of their common time, which leaves smaller groups of overlapping
     /// files. In a day of steady writes, where each file shares a few seconds with the next, only few are split.
-    fn apart(&self, slot: Slot, files: &[FileInfo]) -> Option<Job> {
-        let span = span_of(files);
-        if bytes_of(files) > PIECES_MAX * self.target_bytes() && self.can_be_cut(span) {
-            let cut = Cut::even(span, PIECES_MAX);
-            let crosses = |file: &&FileInfo| cut.piece(file.min_time) != cut.piece(file.max_time);
+    fn pick_overlapping(&self, slot: Slot, files: &[FileInfo]) -> Option<CompactionJob> {
+        let span = time_span(files);
+        if total_bytes(files) > MAX_OUTPUT_FILES * self.target_bytes() && self.can_split(span) {
+            let layout = OutputLayout::even(span, MAX_OUTPUT_FILES);
+            let crosses = |file: &&FileInfo| {
+                layout.file_index(file.min_time) != layout.file_index(file.max_time)
+            };
             return files
                 .iter()
                 .filter(crosses)
-                .find_map(|file| Self::split(file, cut));
+                .find_map(|file| Self::split(file, layout));
         }
-        self.job(Kind::Settle, slot, files)
+        self.build_job(CompactionKind::Final, slot, files)
     }
 
     /// Compacts neighbours in time that fit into one file.
-    fn together(&self, slot: Slot, clusters: &[Vec<FileInfo>]) -> Option<Job> {
+    fn pick_adjacent(&self, slot: Slot, clusters: &[Vec<FileInfo>]) -> Option<CompactionJob> {
         (0..clusters.len()).find_map(|first| {
             let mut bytes = 0;
             let fits = |files: &&Vec<FileInfo>| {
-                bytes += bytes_of(files);
+                bytes += total_bytes(files);
                 bytes <= self.target_bytes()
             };
-            let run = clusters[first..].iter().take(INPUTS_MAX).take_while(fits);
+            let run = clusters[first..]
+                .iter()
+                .take(MAX_INPUT_FILES)
+                .take_while(fits);
             let inputs: Vec<FileInfo> = run.flatten().copied().collect();
-            self.job(Kind::Settle, slot, &inputs)
+            self.build_job(CompactionKind::Final, slot, &inputs)
         })
     }
 
     /// Splits a file that is too large.
-    fn smaller(&self, filled: &Filled) -> Option<Job> {
-        let mut files = filled.files.iter();
+    fn pick_oversized(&self, group: &SlotFiles) -> Option<CompactionJob> {
+        let mut files = group.files.iter();
         let file = files.find(|file| self.is_too_large(file))?;
-        let cut = match filled.slot.level {
-            0 => Cut::even(file.time(), self.pieces(file.bytes)),
-            _ => Cut::narrower(filled.slot, self.limits.partition_ns),
+        let layout = match group.slot.level {
+            0 => OutputLayout::even(file.time(), self.output_file_count(file.bytes)),
+            _ => OutputLayout::by_child_slots(group.slot, self.limits.partition_ns),
         };
-        Self::split(file, cut)
+        Self::split(file, layout)
     }
 
     /// Compacts the files of a wide slot with overlapping files of narrower slots, as soon as these have many rows or
     /// have waited for long. This includes every file that comes between them, without which they could never be
     /// compacted. If most of the rows are in narrower slots, the wide files are split instead.
-    fn absorb(&self, slots: &[Filled]) -> Option<Job> {
-        let wide = slots.iter().filter(|own| own.slot.level > 0);
-        wide.rev().find_map(|filled| {
+    fn pick_late_rows(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
+        let wide = slots.iter().filter(|group| group.slot.level > 0);
+        wide.rev().find_map(|group| {
             let partition_ns = self.limits.partition_ns;
-            let span = (
-                filled.slot.start(partition_ns),
-                filled.slot.end(partition_ns),
-            );
+            let span = (group.slot.start(partition_ns), group.slot.end(partition_ns));
             let is_within = |file: &FileInfo| file.min_time >= span.0 && file.max_time <= span.1;
-            let is_own = |file: &FileInfo| filled.files.iter().any(|other| other.id == file.id);
+            let is_wide = |file: &FileInfo| group.files.iter().any(|other| other.id == file.id);
             let is_late = |file: &&FileInfo| {
-                let mut own = filled.files.iter();
-                !is_own(file) && is_within(file) && own.any(|wide| file.overlaps(wide.time()))
+                let mut wide_files = group.files.iter();
+                !is_wide(file)
+                    && is_within(file)
+                    && wide_files.any(|wide| file.overlaps(wide.time()))
             };
             let late: Vec<FileInfo> = self.files.iter().filter(is_late).copied().collect();
-            let mut inputs = filled.files.clone();
-            if late.is_empty() && self.is_settled(filled) {
+            let mut inputs = group.files.clone();
+            if late.is_empty() && self.is_fully_compacted(group) {
                 return None;
             }
-            if self.is_settled(filled) {
-                inputs.retain(|own| late.iter().any(|file| file.overlaps(own.time())));
+            if self.is_fully_compacted(group) {
+                inputs.retain(|wide| late.iter().any(|file| file.overlaps(wide.time())));
             }
             inputs.extend(late);
-            while let Some(file) = self.between(&inputs) {
+            while let Some(file) = self.find_interleaved(&inputs) {
                 if !is_within(file) {
                     return None;
                 }
                 inputs.push(*file);
             }
-            let (own, late): (Vec<FileInfo>, Vec<FileInfo>) =
-                inputs.iter().partition(|f| is_own(f));
-            if !self.is_worth(&late, rows_of(&own)) {
+            let (wide_files, late): (Vec<FileInfo>, Vec<FileInfo>) =
+                inputs.iter().partition(|f| is_wide(f));
+            if !self.is_worth_compacting(&late, total_rows(&wide_files)) {
                 return None;
             }
-            if rows_of(&own) < rows_of(&late) && bytes_of(&inputs) > self.target_bytes() / 2 {
-                let cut = Cut::narrower(filled.slot, partition_ns);
-                return own.iter().find_map(|file| Self::split(file, cut));
+            if total_rows(&wide_files) < total_rows(&late)
+                && total_bytes(&inputs) > self.target_bytes() / 2
+            {
+                let layout = OutputLayout::by_child_slots(group.slot, partition_ns);
+                return wide_files.iter().find_map(|file| Self::split(file, layout));
             }
-            self.job(Kind::Absorb, filled.slot, &inputs)
+            self.build_job(CompactionKind::LateRows, group.slot, &inputs)
         })
     }
 
     /// Returns true if late files should be compacted with wide ones of `wide_rows` rows. Many late rows are compacted
     /// at once, fewer ones later, so that one late row a day does not cause a large file to be rewritten each day.
-    fn is_worth(&self, late: &[FileInfo], wide_rows: u64) -> bool {
-        let rows = rows_of(late);
+    fn is_worth_compacting(&self, late: &[FileInfo], wide_rows: u64) -> bool {
+        let rows = total_rows(late);
         let age = self.age(late);
-        if rows == 0 || age < self.limits.rest_ms {
+        if rows == 0 || age < self.limits.idle_ms {
             return false;
         }
-        let share = wide_rows / LATE_SHARE;
-        let wait = LATE_MS.saturating_mul(share / rows).min(LATE_MAX_MS);
-        rows >= share || age >= wait || self.limits.settle
+        let threshold = wide_rows / LATE_ROW_RATIO;
+        let wait = LATE_ROW_DELAY_MS
+            .saturating_mul(threshold / rows)
+            .min(MAX_LATE_ROW_DELAY_MS);
+        rows >= threshold || age >= wait || self.limits.is_forced
     }
 
-    fn widen(&self, slots: &[Filled]) -> Option<Job> {
-        if self.limits.settle {
+    fn pick_widening(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
+        if self.limits.is_forced {
             return None;
         }
         let partition_ns = self.limits.partition_ns;
-        let mut within: BTreeMap<Slot, Vec<&Filled>> = BTreeMap::new();
+        let mut groups_by_slot: BTreeMap<Slot, Vec<&SlotFiles>> = BTreeMap::new();
         let mut parents = BTreeSet::new();
-        for filled in slots {
-            parents.extend(filled.slot.wider());
-            let mut slot = Some(filled.slot);
-            while let Some(own) = slot {
-                within.entry(own).or_default().push(filled);
-                slot = own.wider();
+        for group in slots {
+            parents.extend(group.slot.wider());
+            let mut slot = Some(group.slot);
+            while let Some(current) = slot {
+                groups_by_slot.entry(current).or_default().push(group);
+                slot = current.wider();
             }
         }
         parents.into_iter().find_map(|parent| {
             let end_ms = parent.end(partition_ns) / 1_000_000;
-            let is_over = i64::try_from(self.now_ms.saturating_sub(WIDEN_AFTER_MS))
+            let has_ended = i64::try_from(self.now_ms.saturating_sub(WIDEN_AFTER_MS))
                 .is_ok_and(|until| end_ms < until);
-            let is_long = parent.length(partition_ns) > self.limits.span_max_ns;
-            if !is_over || is_long {
+            let is_too_long = parent.length(partition_ns) > self.limits.max_span_ns;
+            if !has_ended || is_too_long {
                 return None;
             }
-            let children = within.get(&parent)?;
-            let bytes: u64 = children.iter().map(|own| own.bytes()).sum();
+            let children = groups_by_slot.get(&parent)?;
+            let bytes: u64 = children.iter().map(|child| child.bytes()).sum();
             if bytes > self.target_bytes() / 2 {
                 return None;
             }
-            let ready = |own: &&Filled| self.is_at_rest(own) && self.is_settled(own);
-            let (wide, late): (Vec<&Filled>, Vec<&Filled>) =
-                children.iter().partition(|own| own.slot == parent);
-            let late: Vec<FileInfo> = late.iter().flat_map(|own| own.files.clone()).collect();
-            let wide_rows = wide.iter().map(|own| own.rows()).sum();
-            if wide_rows > 0 && !self.is_worth(&late, wide_rows) {
+            let is_ready =
+                |child: &&SlotFiles| self.is_idle(child) && self.is_fully_compacted(child);
+            let (wide, late): (Vec<&SlotFiles>, Vec<&SlotFiles>) =
+                children.iter().partition(|child| child.slot == parent);
+            let late: Vec<FileInfo> = late.iter().flat_map(|child| child.files.clone()).collect();
+            let wide_rows = wide.iter().map(|child| child.rows()).sum();
+            if wide_rows > 0 && !self.is_worth_compacting(&late, wide_rows) {
                 return None;
             }
-            if !children.iter().all(ready) {
+            if !children.iter().all(is_ready) {
                 return None;
             }
-            let files = children.iter().flat_map(|own| own.files.iter().copied());
+            let files = children
+                .iter()
+                .flat_map(|child| child.files.iter().copied());
             let inputs: Vec<FileInfo> = files.collect();
-            self.job(Kind::Widen, parent, &inputs)
+            self.build_job(CompactionKind::Widen, parent, &inputs)
         })
     }
 }

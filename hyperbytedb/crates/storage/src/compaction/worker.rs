@@ -3,90 +3,93 @@
 
 use std::sync::Arc;
 
-use crate::compaction::Limits;
-use crate::compaction::clean::{self, Cleaning};
-use crate::compaction::merge::{self, Stopped};
-use crate::compaction::picker::{self, FileInfo, Job};
+use crate::compaction::CompactionLimits;
+use crate::compaction::picker::{self, CompactionJob, FileInfo};
+use crate::compaction::purge_deleted::{self, PurgeAction};
+use crate::compaction::rewrite::{self, CompactionError};
 use crate::error::{Result, StorageError};
-use crate::faults::Rule;
-use crate::metrics::Merged;
+use crate::faults::Invariant;
+use crate::metrics::CompactionStats;
 use crate::state::EngineState;
 use crate::table::Table;
-use crate::worker::apart;
+use crate::worker::run_isolated;
 
 /// The number of excess files in a table from which on its compactions get a full share of the processors.
-const DEBT_URGENT: u64 = 64;
+const URGENT_EXCESS_FILES: u64 = 64;
 /// The approximate memory that a series of an open file takes, in bytes: the list of series is read in steps.
 const SERIES_BYTES: usize = 32;
 /// The number of compactions of one table before the next table has its turn.
-const TURN: usize = 32;
+const MAX_JOBS_PER_TURN: usize = 32;
 
 /// Compacts files until told to stop.
 pub(crate) fn compaction_loop(state: &EngineState) {
     let signal = &state.compaction.signal;
     while !signal.is_stopped() {
-        let calls = signal.calls();
-        if !merge_some(state) {
+        let calls = signal.generation();
+        if !run_due_compactions(state) {
             signal.wait(calls, state.config.compaction.interval);
         }
     }
 }
 
 /// Compacts files of each table that has a compaction due; returns true if there was one.
-pub(crate) fn merge_some(state: &EngineState) -> bool {
-    let (mut merged, mut debt) = (false, 0);
+pub(crate) fn run_due_compactions(state: &EngineState) -> bool {
+    let (mut compacted, mut excess_files) = (false, 0);
     let tables = state.tables();
     for table in &tables {
         if state.compaction.signal.is_stopped() || state.compaction.is_halted() {
             return false;
         }
-        debt += debt_of(state, table);
+        excess_files += count_excess_files(state, table);
         let now = state.monotonic.now();
-        if state.compaction.is_put_off(&table.stored, now) {
+        if state.compaction.is_backing_off(&table.stored_name, now) {
             continue;
         }
-        let merges_max = state.config.compaction.threads_max;
-        let Some(_claim) = state.compaction.claim(&table.stored, merges_max) else {
+        let max_concurrent = state.config.compaction.threads_max;
+        let Some(_claim) = state
+            .compaction
+            .try_claim(&table.stored_name, max_concurrent)
+        else {
             continue;
         };
-        for _ in 0..TURN {
-            match merge_once(state, table, false) {
-                Ok(true) => merged = true,
+        for _ in 0..MAX_JOBS_PER_TURN {
+            match compact_once(state, table, false) {
+                Ok(true) => compacted = true,
                 Ok(false) => break,
-                Err(stopped) => {
-                    merged |= take_note(state, table, &stopped);
+                Err(error) => {
+                    compacted |= handle_error(state, table, &error);
                     break;
                 }
             }
         }
     }
-    state.work.owes(debt);
-    merged
+    state.work.set_compaction_debt(excess_files);
+    compacted
 }
 
 /// Handles a compaction that stopped early. Returns true if another one of the table may be tried at once.
-fn take_note(state: &EngineState, table: &Table, stopped: &Stopped) -> bool {
+fn handle_error(state: &EngineState, table: &Table, failure: &CompactionError) -> bool {
     let (compaction, now) = (&state.compaction, state.monotonic.now());
     let name = table.name();
     let measurement = name.measurement.as_str();
-    match stopped {
-        Stopped::Ended => false,
-        Stopped::Changed => true,
-        Stopped::Damaged { files, error } => {
+    match failure {
+        CompactionError::Cancelled => false,
+        CompactionError::InputsChanged => true,
+        CompactionError::CorruptInput { files, error } => {
             for file in files {
                 tracing::error!(%error, file, measurement,
                     "cannot compact file; compactions skip it for an hour");
-                compaction.note_damaged(file, now);
+                compaction.record_corrupt_file(file, now);
             }
             true
         }
-        Stopped::Failed(error) => {
+        CompactionError::Failed(error) => {
             tracing::error!(%error, measurement,
                 "compaction failed; the files are unchanged, will retry");
-            compaction.put_off(&table.stored, now);
+            compaction.back_off(&table.stored_name, now);
             false
         }
-        Stopped::Unknown(error) => {
+        CompactionError::OutcomeUnknown(error) => {
             tracing::error!(%error, measurement,
                 "outcome of a compaction is unknown; no compactions until the next restart");
             // The catalog may contain the new files, which memory does not know: compacting the same inputs again would
@@ -102,33 +105,40 @@ fn take_note(state: &EngineState, table: &Table, stopped: &Stopped) -> bool {
 ///
 /// # Errors
 /// When a file is corrupt, or a file or the catalog cannot be written.
-pub(crate) fn settle_all(state: &EngineState, wanted: impl Fn(&Table) -> bool) -> Result<()> {
+pub(crate) fn compact_fully(
+    state: &EngineState,
+    is_selected: impl Fn(&Table) -> bool,
+) -> Result<()> {
     let tables = state.tables();
     let mut outcome = Ok(());
-    for table in tables.iter().filter(|table| wanted(table)) {
-        let merges_max = state.config.compaction.threads_max;
-        let _claim = state.compaction.claim_soon(&table.stored, merges_max);
+    for table in tables.iter().filter(|table| is_selected(table)) {
+        let max_concurrent = state.config.compaction.threads_max;
+        let _claim = state
+            .compaction
+            .claim_blocking(&table.stored_name, max_concurrent);
         loop {
             if state.compaction.is_halted() {
                 let message =
                     "compaction is disabled until restart: the catalog could not be written";
                 return Err(StorageError::Stopped(message.into()));
             }
-            let stopped = match merge_once(state, table, true) {
+            let failure = match compact_once(state, table, true) {
                 Ok(true) => continue,
                 Ok(false) => break,
-                Err(stopped) => stopped,
+                Err(failure) => failure,
             };
-            let goes_on = take_note(state, table, &stopped);
-            match stopped {
-                Stopped::Changed => {}
-                Stopped::Damaged { error, .. } => outcome = outcome.and(Err(error)),
-                Stopped::Failed(error) | Stopped::Unknown(error) => return Err(error),
-                Stopped::Ended => {
+            let should_retry = handle_error(state, table, &failure);
+            match failure {
+                CompactionError::InputsChanged => {}
+                CompactionError::CorruptInput { error, .. } => outcome = outcome.and(Err(error)),
+                CompactionError::Failed(error) | CompactionError::OutcomeUnknown(error) => {
+                    return Err(error);
+                }
+                CompactionError::Cancelled => {
                     return Err(StorageError::Stopped("compaction was cancelled".into()));
                 }
             }
-            if !goes_on {
+            if !should_retry {
                 break;
             }
         }
@@ -137,45 +147,45 @@ pub(crate) fn settle_all(state: &EngineState, wanted: impl Fn(&Table) -> bool) -
 }
 
 /// Runs the next compaction of a claimed table; returns false if none is due.
-fn merge_once(
+fn compact_once(
     state: &EngineState,
     table: &Arc<Table>,
-    settle: bool,
-) -> std::result::Result<bool, Stopped> {
-    let job = match next_job(state, table, settle) {
+    is_forced: bool,
+) -> std::result::Result<bool, CompactionError> {
+    let job = match next_job(state, table, is_forced) {
         Some(job) => job,
-        None => match clean::next(state, table, settle)? {
+        None => match purge_deleted::next_action(state, table, is_forced)? {
             None => return Ok(false),
-            Some(Cleaning::Clean(file, seq)) => {
-                return clean::note(state, table, &file, seq).map(|()| true);
+            Some(PurgeAction::MarkClean(file, seq)) => {
+                return purge_deleted::mark_clean(state, table, &file, seq).map(|()| true);
             }
-            Some(Cleaning::Rewrite(job)) => job,
+            Some(PurgeAction::Rewrite(job)) => job,
         },
     };
-    check_room(state, table, &job)?;
+    check_disk_space(state, table, &job)?;
     let started = state.monotonic.now();
-    let result = run_apart(state, table, &job);
+    let result = run_in_thread(state, table, &job);
     match &result {
-        Ok(merged) => {
-            state.compaction.succeeded(&table.stored);
+        Ok(stats) => {
+            state.compaction.record_success(&table.stored_name);
             state
                 .work
-                .merged(job.kind.name(), state.since(started), merged);
+                .stats(job.kind.name(), state.elapsed_since(started), stats);
         }
-        Err(Stopped::Ended | Stopped::Changed) => {}
-        Err(_) => state.work.merge_failed(),
+        Err(CompactionError::Cancelled | CompactionError::InputsChanged) => {}
+        Err(_) => state.work.record_compaction_failure(),
     }
     result.map(|_| true)
 }
 
 /// Runs a compaction in a thread of its own, so that a panic affects nothing else. The thread gets a smaller share of
 /// the processors unless very many files are waiting.
-fn run_apart(
+fn run_in_thread(
     state: &EngineState,
     table: &Arc<Table>,
-    job: &Job,
-) -> std::result::Result<Merged, Stopped> {
-    let is_urgent = debt_of(state, table) > DEBT_URGENT;
+    job: &CompactionJob,
+) -> std::result::Result<CompactionStats, CompactionError> {
+    let is_urgent = count_excess_files(state, table) > URGENT_EXCESS_FILES;
     let span = tracing::debug_span!(
         "compaction",
         kind = job.kind.name(),
@@ -183,14 +193,14 @@ fn run_apart(
     );
     let run = || {
         let _span = span.enter();
-        merge::run(state, table, job, is_urgent)
+        rewrite::run(state, table, job, is_urgent)
     };
-    match apart("merge", !is_urgent, run) {
+    match run_isolated("merge", !is_urgent, run) {
         Ok(Ok(result)) => result,
         Ok(Err(_panic)) => {
             let message = "compaction panicked; see the server log".to_string();
-            Err(Stopped::Damaged {
-                files: paths_of(table, &job.inputs),
+            Err(CompactionError::CorruptInput {
+                files: file_paths(table, &job.inputs),
                 error: StorageError::Stopped(message),
             })
         }
@@ -201,12 +211,16 @@ fn run_apart(
 }
 
 /// Fails when the disk has no room for the new files.
-fn check_room(state: &EngineState, table: &Table, job: &Job) -> std::result::Result<(), Stopped> {
+fn check_disk_space(
+    state: &EngineState,
+    table: &Table,
+    job: &CompactionJob,
+) -> std::result::Result<(), CompactionError> {
     let inner = table.read();
     let inputs = inner.files.iter();
     let inputs = inputs.filter(|file| job.inputs.contains(&file.id));
     let bytes = inputs.map(|file| file.bytes).sum();
-    match state.disks.have_room(&state.config.data_dir, bytes) {
+    match state.disks.has_space_for(&state.config.data_dir, bytes) {
         true => Ok(()),
         false => {
             let message = format!(
@@ -218,52 +232,54 @@ fn check_room(state: &EngineState, table: &Table, job: &Job) -> std::result::Res
     }
 }
 
-fn paths_of(table: &Table, ids: &[u64]) -> Vec<String> {
+fn file_paths(table: &Table, ids: &[u64]) -> Vec<String> {
     let inner = table.read();
     let files = inner.files.iter();
     let files = files.filter(|file| ids.contains(&file.id));
     files.map(|file| file.path.clone()).collect()
 }
 
-fn next_job(state: &EngineState, table: &Table, settle: bool) -> Option<Job> {
-    let files = files_of(state, table);
+fn next_job(state: &EngineState, table: &Table, is_forced: bool) -> Option<CompactionJob> {
+    let files = file_infos(state, table);
     if table.is_dropped() {
         return None;
     }
-    let limits = limits_of(state, table, settle)?;
+    let limits = limits_for(state, table, is_forced)?;
     let now_ms = state.clock.now_ms();
-    let keep_versions =
-        state.config.layout.keep_versions || Rule::NoneBetween.is_broken_by(&*state.faults);
+    let keep_versions = state.config.layout.keep_versions
+        || Invariant::NoInterleavedFile.is_broken_by(&*state.faults);
     picker::plan(&files, now_ms, keep_versions, &limits)
 }
 
-fn limits_of(state: &EngineState, table: &Table, settle: bool) -> Option<Limits> {
+fn limits_for(state: &EngineState, table: &Table, is_forced: bool) -> Option<CompactionLimits> {
     let config = &state.config.compaction;
-    let policy = state.policy_of(&table.stored)?;
-    Some(Limits {
-        files_min: config.files_min,
+    let policy = state.policy_for(&table.stored_name)?;
+    Some(CompactionLimits {
+        min_files: config.files_min,
         target_bytes: config.target_bytes,
-        rest_ms: match settle {
+        idle_ms: match is_forced {
             true => 0,
-            false => u64::try_from(config.rest.as_millis()).unwrap_or(u64::MAX),
+            false => u64::try_from(config.idle_time.as_millis()).unwrap_or(u64::MAX),
         },
-        series_max: (config.memory_of_one() / 4 / SERIES_BYTES) as u64,
+        max_series: (config.memory_per_compaction() / 4 / SERIES_BYTES) as u64,
         partition_ns: policy.partition_ns(state.config.layout.partition_ns),
-        span_max_ns: policy.file_span_max_ns(),
-        settle,
+        max_span_ns: policy.max_file_span_ns(),
+        is_forced,
     })
 }
 
-fn debt_of(state: &EngineState, table: &Table) -> u64 {
-    let limits = limits_of(state, table, false);
-    limits.map_or(0, |limits| picker::debt(&files_of(state, table), &limits))
+fn count_excess_files(state: &EngineState, table: &Table) -> u64 {
+    let limits = limits_for(state, table, false);
+    limits.map_or(0, |limits| {
+        picker::excess_files(&file_infos(state, table), &limits)
+    })
 }
 
-fn files_of(state: &EngineState, table: &Table) -> Vec<FileInfo> {
-    let damaged = state.compaction.damaged(state.monotonic.now());
+fn file_infos(state: &EngineState, table: &Table) -> Vec<FileInfo> {
+    let corrupt_paths = state.compaction.excluded_files(state.monotonic.now());
     let inner = table.read();
     let files = inner.files.iter();
     files
-        .map(|file| FileInfo::of(file, damaged.contains(&file.path)))
+        .map(|file| FileInfo::new(file, corrupt_paths.contains(&file.path)))
         .collect()
 }

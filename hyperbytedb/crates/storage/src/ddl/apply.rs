@@ -7,60 +7,66 @@
 //! If they were notified earlier, a replicated entry could find its database missing and be discarded for good.
 
 use crate::catalog::CatalogTransaction;
-use crate::catalog::applied::{Applied, AppliedResult, Refusal};
-use crate::catalog::change::Change;
-use crate::catalog::migration::{Author, MigrationStep};
+use crate::catalog::applied::{AppliedResult, ChangeRejection, LastApplied};
+use crate::catalog::change::SchemaChange;
+use crate::catalog::migration::{ChangeAuthor, MigrationStep};
 use crate::catalog::pin::DatabasePin;
 use crate::clock::Version;
-use crate::ddl::delete::Delete;
+use crate::ddl::delete::DeleteRequest;
 use crate::ddl::{
-    Order, backfill, continuous_query, database, delete, field, measurement, migration, policy,
-    rename, subscription, user,
+    ChangeContext, backfill, continuous_query, database, delete, field, measurement, migration,
+    policy, rename, subscription, user,
 };
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
 /// Carries out a change, and records it in the record of an open migration.
-pub(crate) fn perform(state: &EngineState, order: &Order<'_>, change: &Change) -> Result<()> {
+pub(crate) fn perform(
+    state: &EngineState,
+    context: &ChangeContext<'_>,
+    change: &SchemaChange,
+) -> Result<()> {
     let (change, author) = match change {
-        Change::Migration(MigrationStep::Apply { revision, change }) => (
+        SchemaChange::Migration(MigrationStep::Apply { revision, change }) => (
             &**change,
-            Author::Migration {
+            ChangeAuthor::Migration {
                 revision: *revision,
             },
         ),
-        change => (change, Author::Client),
+        change => (change, ChangeAuthor::Client),
     };
-    let order = &Order {
+    let context = &ChangeContext {
         change: Some((change, author)),
-        ..*order
+        ..*context
     };
-    dispatch(state, order, change)?;
-    migration::record_change_without_effect(state, order)
+    dispatch(state, context, change)?;
+    migration::record_change_without_effect(state, context)
 }
 
-fn dispatch(state: &EngineState, order: &Order<'_>, change: &Change) -> Result<()> {
+fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaChange) -> Result<()> {
     match change {
-        Change::Migration(step) => migration::take_step(state, order, step),
-        Change::CreateDatabase { name, policy } => {
+        SchemaChange::Migration(step) => migration::apply_step(state, context, step),
+        SchemaChange::CreateDatabase { name, policy } => {
             let policy = policy
                 .as_ref()
                 .map(|(name, change)| (name.as_str(), change));
-            database::create_database(state, order, name, policy)
+            database::create_database(state, context, name, policy)
         }
-        Change::DropDatabase { name } => database::drop_database(state, order, name),
-        Change::CreatePolicy {
+        SchemaChange::DropDatabase { name } => database::drop_database(state, context, name),
+        SchemaChange::CreatePolicy {
             database,
             name,
             policy,
-        } => policy::create_policy(state, order, database, name, policy),
-        Change::AlterPolicy {
+        } => policy::create_policy(state, context, database, name, policy),
+        SchemaChange::AlterPolicy {
             database,
             name,
             policy,
-        } => policy::alter_policy(state, order, database, name, policy),
-        Change::DropPolicy { database, name } => policy::drop_policy(state, order, database, name),
-        Change::Delete {
+        } => policy::alter_policy(state, context, database, name, policy),
+        SchemaChange::DropPolicy { database, name } => {
+            policy::drop_policy(state, context, database, name)
+        }
+        SchemaChange::Delete {
             database,
             policy,
             measurements,
@@ -68,72 +74,74 @@ fn dispatch(state: &EngineState, order: &Order<'_>, change: &Change) -> Result<(
             min_time,
             max_time,
         } => {
-            let request = Delete {
+            let request = DeleteRequest {
                 database,
                 policy: policy.as_deref(),
                 measurements,
                 series,
                 time: (*min_time, *max_time),
-                version: order.version,
+                version: context.version,
             };
-            delete::delete(state, order, &request)
+            delete::delete(state, context, &request)
         }
-        Change::DropMeasurement { database, name } => {
-            measurement::drop_measurement(state, order, database, name)
+        SchemaChange::DropMeasurement { database, name } => {
+            measurement::drop_measurement(state, context, database, name)
         }
-        Change::DropFields {
+        SchemaChange::DropFields {
             database,
             measurement,
             fields,
-        } => field::drop_fields(state, order, database, measurement, fields),
-        Change::AlterField(change) => field::alter_field(state, order, change),
-        Change::RenameDatabase(name) => rename::rename_database(state, order, name),
-        Change::RenameMeasurement(change) => rename::rename_measurement(state, order, change),
-        Change::CreateUser { name, hash, admin } => {
-            user::create_user(state, order, name, hash.clone(), *admin)
+        } => field::drop_fields(state, context, database, measurement, fields),
+        SchemaChange::AlterField(change) => field::alter_field(state, context, change),
+        SchemaChange::RenameDatabase(name) => rename::rename_database(state, context, name),
+        SchemaChange::RenameMeasurement(change) => {
+            rename::rename_measurement(state, context, change)
         }
-        Change::DropUser { name } => user::drop_user(state, order, name),
-        Change::SetPassword {
+        SchemaChange::CreateUser { name, hash, admin } => {
+            user::create_user(state, context, name, hash.clone(), *admin)
+        }
+        SchemaChange::DropUser { name } => user::drop_user(state, context, name),
+        SchemaChange::SetPassword {
             name,
             hash,
-            instead_of,
-        } => user::set_password(state, order, name, hash, instead_of.as_deref()),
-        Change::Grant {
+            expected_hash,
+        } => user::set_password(state, context, name, hash, expected_hash.as_deref()),
+        SchemaChange::Grant {
             user,
             database,
             privilege,
-        } => user::grant(state, order, user, database.as_deref(), *privilege),
-        Change::Revoke {
+        } => user::grant(state, context, user, database.as_deref(), *privilege),
+        SchemaChange::Revoke {
             user,
             database,
             privilege,
-        } => user::revoke(state, order, user, database.as_deref(), *privilege),
-        Change::CreateContinuousQuery { database, query } => {
-            continuous_query::create_continuous_query(state, order, database, query)
+        } => user::revoke(state, context, user, database.as_deref(), *privilege),
+        SchemaChange::CreateContinuousQuery { database, query } => {
+            continuous_query::create_continuous_query(state, context, database, query)
         }
-        Change::DropContinuousQuery { database, name } => {
-            continuous_query::drop_continuous_query(state, order, database, name)
+        SchemaChange::DropContinuousQuery { database, name } => {
+            continuous_query::drop_continuous_query(state, context, database, name)
         }
-        Change::Backfill {
+        SchemaChange::Backfill {
             database,
             query,
             step,
-        } => backfill::change_backfill(state, order, (database, query), step),
-        Change::CreateSubscription {
+        } => backfill::change_backfill(state, context, (database, query), step),
+        SchemaChange::CreateSubscription {
             database,
             subscription,
-        } => subscription::create_subscription(state, order, database, subscription),
-        Change::DropSubscription {
+        } => subscription::create_subscription(state, context, database, subscription),
+        SchemaChange::DropSubscription {
             database,
             policy,
             name,
-        } => subscription::drop_subscription(state, order, database, policy, name),
+        } => subscription::drop_subscription(state, context, database, policy, name),
     }
 }
 
 /// An entry of the Raft log.
 #[derive(Debug, Clone, PartialEq)]
-pub struct OrderedEntry {
+pub struct RaftEntry {
     pub index: u64,
     pub term: u64,
     pub leader: u64,
@@ -141,14 +149,14 @@ pub struct OrderedEntry {
     pub request_id: String,
     /// The lowest version that the change may get.
     pub version: Version,
-    pub content: OrderedContent,
+    pub content: RaftEntryContent,
     /// A change is rejected unless these names still denote the same databases.
     pub pins: Vec<DatabasePin>,
 }
 
 /// The content of an entry.
 #[derive(Debug, Clone, PartialEq)]
-pub enum OrderedContent {
+pub enum RaftEntryContent {
     /// No change: the first entry of a leader.
     Blank,
     /// The new members, in the encoding of the consensus layer.
@@ -162,7 +170,7 @@ pub enum OrderedContent {
     Purge(Version),
     /// Information on the members, in the encoding of the consensus layer.
     Members(String),
-    Change(Change),
+    Change(SchemaChange),
 }
 
 /// Applies an entry exactly once: the catalog records the entry in the same transaction. Returns the reason if the
@@ -170,56 +178,56 @@ pub enum OrderedContent {
 ///
 /// # Errors
 /// When this node cannot apply the change now. Nothing is recorded then, and the same entry must be tried again.
-pub(crate) fn apply(state: &EngineState, entry: &OrderedEntry) -> Result<Option<Refusal>> {
-    let refused = apply_once(state, entry);
+pub(crate) fn apply(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRejection>> {
+    let rejection = apply_once(state, entry);
     // Also after an error, since the change may have been applied and recorded before it.
-    state.applied.announce();
-    refused
+    state.applied.notify_waiters();
+    rejection
 }
 
-fn apply_once(state: &EngineState, entry: &OrderedEntry) -> Result<Option<Refusal>> {
-    let before = state.applied.record();
-    if entry.index <= before.index {
+fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRejection>> {
+    let previous = state.applied.record();
+    if entry.index <= previous.index {
         let result = state.applied.result(&entry.request_id);
-        return Ok(result.and_then(|result| result.refused));
+        return Ok(result.and_then(|result| result.rejection));
     }
     // Versions increase with the Raft index, identically on all nodes.
-    let least = Version(before.version.0.saturating_add(Version::STEP));
-    let mut next = Applied {
+    let min_version = Version(previous.version.0.saturating_add(Version::STEP));
+    let mut next = LastApplied {
         index: entry.index,
         term: entry.term,
         leader: entry.leader,
-        ..before
+        ..previous
     };
     // Entries without a request come from the consensus layer itself.
-    let asked_before = match entry.request_id.is_empty() {
+    let earlier_result = match entry.request_id.is_empty() {
         true => None,
         false => state.applied.result(&entry.request_id),
     };
     let change = match &entry.content {
-        _ if asked_before.is_some() => None,
-        OrderedContent::Blank => None,
-        OrderedContent::Membership(membership) => {
+        _ if earlier_result.is_some() => None,
+        RaftEntryContent::Blank => None,
+        RaftEntryContent::Membership(membership) => {
             next.membership = Some(membership.clone());
             None
         }
-        OrderedContent::ClusterId { id, replaces } => {
+        RaftEntryContent::ClusterId { id, replaces } => {
             if next.cluster_id == *replaces {
                 next.cluster_id = Some(id.clone());
             }
             None
         }
-        OrderedContent::Purge(below) => {
+        RaftEntryContent::Purge(below) => {
             next.purged_below = next.purged_below.max(*below);
             None
         }
-        OrderedContent::Members(members) => {
+        RaftEntryContent::Members(members) => {
             next.members = Some(members.clone());
             None
         }
-        OrderedContent::Change(change) => {
-            next.version = entry.version.max(least);
-            if change.concerns_points() {
+        RaftEntryContent::Change(change) => {
+            next.version = entry.version.max(min_version);
+            if change.affects_points() {
                 next.schema_index = entry.index;
             }
             Some(change)
@@ -228,43 +236,43 @@ fn apply_once(state: &EngineState, entry: &OrderedEntry) -> Result<Option<Refusa
     let result = AppliedResult {
         index: entry.index,
         request_id: entry.request_id.clone(),
-        refused: asked_before.and_then(|result| result.refused),
+        rejection: earlier_result.and_then(|result| result.rejection),
     };
-    let order = Order {
+    let context = ChangeContext {
         version: Some(next.version),
         entry: Some((&next, &result)),
         pins: &entry.pins,
         change: None,
     };
-    let refused = match change.map(|change| perform(state, &order, change)) {
-        None => result.refused.clone(),
+    let rejection = match change.map(|change| perform(state, &context, change)) {
+        None => result.rejection.clone(),
         Some(Ok(())) => None,
-        Some(Err(error)) => Some(refusal_of(&error).ok_or(error)?),
+        Some(Err(error)) => Some(rejection_from_error(&error).ok_or(error)?),
     };
     if state.applied.index() < entry.index {
         // The entry changes nothing else, so the schema is up to date.
         let _positions = state.positions.lock();
-        let unchanged = Applied {
-            schema_index: before.schema_index,
+        let unchanged = LastApplied {
+            schema_index: previous.schema_index,
             ..next.clone()
         };
-        let noted = AppliedResult {
-            refused: refused.clone(),
+        let recorded = AppliedResult {
+            rejection: rejection.clone(),
             ..result.clone()
         };
-        let order = Order {
-            entry: Some((&unchanged, &noted)),
+        let context = ChangeContext {
+            entry: Some((&unchanged, &recorded)),
             pins: &[],
-            ..order
+            ..context
         };
-        order.commit(state, CatalogTransaction::default())?;
+        context.commit(state, CatalogTransaction::default())?;
     }
-    Ok(refused)
+    Ok(rejection)
 }
 
 /// Converts an error that is due to the change itself; `None` if it is due to this node.
-fn refusal_of(error: &StorageError) -> Option<Refusal> {
-    error.code().map(|code| Refusal {
+fn rejection_from_error(error: &StorageError) -> Option<ChangeRejection> {
+    error.code().map(|code| ChangeRejection {
         code: code.to_string(),
         message: error.to_string(),
     })

@@ -3,14 +3,14 @@
 use crate::catalog::CatalogTransaction;
 use crate::catalog::change::BackfillStep;
 use crate::catalog::record::{Backfill, BackfillProgress, BackfillState};
-use crate::ddl::Order;
+use crate::ddl::ChangeContext;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
 /// Starts, continues or cancels the backfill of a continuous query, named by its database and its own name.
 pub(crate) fn change_backfill(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     (database, query): (&str, &str),
     step: &BackfillStep,
 ) -> Result<()> {
@@ -27,20 +27,20 @@ pub(crate) fn change_backfill(
         }
         backfills.find(|backfill| backfill.query == query).cloned()
     };
-    let runs = |backfill: &Backfill| backfill.progress.state == BackfillState::Running;
+    let is_running = |backfill: &Backfill| backfill.progress.state == BackfillState::Running;
     let changed = match (step, current) {
-        (BackfillStep::Start { only_first, .. }, Some(_)) if *only_first => return Ok(()),
-        (BackfillStep::Start { .. }, Some(current)) if runs(&current) => {
-            return Err(StorageError::BackfillRuns(query.to_string()));
+        (BackfillStep::Start { if_never_run, .. }, Some(_)) if *if_never_run => return Ok(()),
+        (BackfillStep::Start { .. }, Some(current)) if is_running(&current) => {
+            return Err(StorageError::BackfillRunning(query.to_string()));
         }
         (BackfillStep::Start { range, .. }, _) => Backfill {
             query: query.to_string(),
-            created: state.version_of(order.version),
+            created: state.assign_version(context.version),
             range: *range,
             progress: BackfillProgress::default(),
         },
-        (BackfillStep::Progress { of, progress }, Some(current))
-            if runs(&current) && current.created == *of =>
+        (BackfillStep::Progress { created, progress }, Some(current))
+            if is_running(&current) && current.created == *created =>
         {
             Backfill {
                 progress: progress.clone(),
@@ -48,7 +48,7 @@ pub(crate) fn change_backfill(
             }
         }
         (BackfillStep::Progress { .. }, _) => return Ok(()),
-        (BackfillStep::Cancel, Some(mut current)) if runs(&current) => {
+        (BackfillStep::Cancel, Some(mut current)) if is_running(&current) => {
             current.progress.state = BackfillState::Cancelled;
             current
         }
@@ -58,7 +58,7 @@ pub(crate) fn change_backfill(
     };
     let mut changes = CatalogTransaction::default();
     changes.backfill(database, &changed);
-    order.commit(state, changes)?;
+    context.commit(state, changes)?;
     if let Some(record) = state.schema.write().databases.get_mut(database) {
         replace(&mut record.backfills, changed);
     }

@@ -2,14 +2,14 @@
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::record::{ContinuousQuery, LastRun};
-use crate::ddl::{Order, save, save_with};
+use crate::ddl::{ChangeContext, save, save_with};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
 /// Creates a continuous query. Creating the same one again is no error.
 pub(crate) fn create_continuous_query(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     database: &str,
     query: &ContinuousQuery,
 ) -> Result<()> {
@@ -24,10 +24,10 @@ pub(crate) fn create_continuous_query(
         Some(_) => Err(StorageError::ContinuousQueryExists),
         None => {
             record.continuous_queries.push(ContinuousQuery {
-                created: state.version_of(order.version),
+                created: state.assign_version(context.version),
                 ..query.clone()
             });
-            save(state, order, record)
+            save(state, context, record)
         }
     }
 }
@@ -35,7 +35,7 @@ pub(crate) fn create_continuous_query(
 /// Drops a continuous query. It is no error if the query does not exist.
 pub(crate) fn drop_continuous_query(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     database: &str,
     name: &str,
 ) -> Result<()> {
@@ -43,38 +43,38 @@ pub(crate) fn drop_continuous_query(
     let Some(mut record) = state.schema.read().databases.get(database).cloned() else {
         return Ok(());
     };
-    let before = record.continuous_queries.len();
+    let previous_count = record.continuous_queries.len();
     record.continuous_queries.retain(|query| query.name != name);
-    if record.continuous_queries.len() == before {
+    if record.continuous_queries.len() == previous_count {
         return Ok(());
     }
     record.backfills.retain(|backfill| backfill.query != name);
     let mut changes = CatalogTransaction::default();
     changes.remove_last_run(database, name);
     changes.remove_backfill(database, name);
-    save_with(state, order, record, changes)?;
+    save_with(state, context, record, changes)?;
     state.schema.write().forget_last_runs();
     Ok(())
 }
 
 /// Records the last runs of continuous queries; durable with the next commit. Dropped queries are left out.
-pub(crate) fn note_last_runs(state: &EngineState, runs: &[LastRun]) -> Result<()> {
+pub(crate) fn record_last_runs(state: &EngineState, runs: &[LastRun]) -> Result<()> {
     let _positions = state.positions.lock();
     let mut changes = CatalogTransaction::default();
-    let mut noted = Vec::with_capacity(runs.len());
+    let mut recorded = Vec::with_capacity(runs.len());
     {
         let schema = state.schema.read();
         for run in runs {
             if schema.has_continuous_query(&run.database, &run.name) {
                 changes.last_run(run);
-                noted.push(((run.database.clone(), run.name.clone()), run.at_ns));
+                recorded.push(((run.database.clone(), run.name.clone()), run.at_ns));
             }
         }
     }
-    if noted.is_empty() {
+    if recorded.is_empty() {
         return Ok(());
     }
     state.catalog.prepare(changes)?;
-    state.schema.write().last_runs.extend(noted);
+    state.schema.write().last_runs.extend(recorded);
     Ok(())
 }

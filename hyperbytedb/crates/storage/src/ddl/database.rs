@@ -4,7 +4,7 @@ use crate::catalog::CatalogTransaction;
 use crate::catalog::database::{Database, Policy, PolicyChange};
 use crate::catalog::names::unused_name;
 use crate::catalog::record::User;
-use crate::ddl::{Order, discard, remove_files, save};
+use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
@@ -14,12 +14,12 @@ use crate::state::EngineState;
 /// database at every start.
 pub(crate) fn create_database(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     name: &str,
     policy: Option<(&str, &PolicyChange)>,
 ) -> Result<()> {
     let _positions = state.positions.lock();
-    let created = state.version_of(order.version);
+    let created = state.assign_version(context.version);
     let existing = state
         .schema
         .read()
@@ -31,10 +31,10 @@ pub(crate) fn create_database(
         };
         // An invalid policy is rejected as for a new database.
         Policy::new(policy_name, change, existing.created)?;
-        let same = existing
+        let is_same = existing
             .policy(None)
-            .is_ok_and(|current| current.name == policy_name && current.fits(change));
-        return if same {
+            .is_ok_and(|current| current.name == policy_name && current.matches(change));
+        return if is_same {
             Ok(())
         } else {
             Err(StorageError::PolicyNotDefault)
@@ -53,31 +53,35 @@ pub(crate) fn create_database(
         stored_as: is_taken.then(|| unused_name(name, created)),
         ..Database::default()
     };
-    save(state, order, database)
+    save(state, context, database)
 }
 
 /// Drops a database with all its points. It is no error if the database does not exist. For the old name of a
 /// database, this only ends the forwarding.
-pub(crate) fn drop_database(state: &EngineState, order: &Order<'_>, name: &str) -> Result<()> {
+pub(crate) fn drop_database(
+    state: &EngineState,
+    context: &ChangeContext<'_>,
+    name: &str,
+) -> Result<()> {
     let _positions = state.positions.lock();
-    let now_ns = state.version_of(order.version).time_ns();
-    let found = state.schema.read().write_target(name, now_ns).cloned();
-    let Ok(mut database) = found else {
+    let now_ns = state.assign_version(context.version).time_ns();
+    let target = state.schema.read().write_target(name, now_ns).cloned();
+    let Ok(mut database) = target else {
         // The schema index still advances, as it does on nodes of earlier versions.
-        return order.commit(state, CatalogTransaction::default());
+        return context.commit(state, CatalogTransaction::default());
     };
     if database.name != name {
         database.old_names.remove(name);
-        return save(state, order, database);
+        return save(state, context, database);
     }
     let mut changes = CatalogTransaction::default();
     changes.remove_database(&database);
-    let users = users_without(state, name);
+    let users = users_without_privileges(state, name);
     for user in users.iter().filter(|(_, changed)| *changed) {
         changes.user(&user.0);
     }
-    remove_files(&mut changes, &state.schema.read().tables(Some(name)));
-    order.commit(state, changes)?;
+    mark_files_as_garbage(&mut changes, &state.schema.read().tables(Some(name)));
+    context.commit(state, changes)?;
     let removed = {
         let mut schema = state.schema.write();
         schema.databases.remove(name);
@@ -86,16 +90,16 @@ pub(crate) fn drop_database(state: &EngineState, order: &Order<'_>, name: &str) 
         schema.users = users.into_iter().map(|(user, _)| user).collect();
         schema.remove_tables(|table| table.database == database.stored_name())
     };
-    discard(state, &removed);
+    discard_tables(state, &removed);
     Ok(())
 }
 
 /// All users without their privileges on a database. The flag tells whether the user had any.
-fn users_without(state: &EngineState, database: &str) -> Vec<(User, bool)> {
+fn users_without_privileges(state: &EngineState, database: &str) -> Vec<(User, bool)> {
     let users = state.schema.read().users.clone();
-    let without = |mut user: User| {
-        let had = user.privileges.remove(database).is_some();
-        (user, had)
+    let revoke = |mut user: User| {
+        let had_privilege = user.privileges.remove(database).is_some();
+        (user, had_privilege)
     };
-    users.into_iter().map(without).collect()
+    users.into_iter().map(revoke).collect()
 }

@@ -15,20 +15,22 @@ use crate::catalog::database::Database;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
 use crate::clock::Version;
 use crate::ddl::field::{free_emptied_columns, free_fields};
-use crate::ddl::forget::{forget_table, forget_unwritten, forget_without_points};
-use crate::ddl::{Order, save};
+use crate::ddl::index_cleanup::{
+    remove_empty_series, remove_table_if_unwritten, remove_unwritten_series,
+};
+use crate::ddl::{ChangeContext, save};
 use crate::error::Result;
-use crate::state::{EngineState, Unsettled, Watched};
+use crate::state::{EngineState, PendingDelete, WatchedTable};
 use crate::table::Table;
-use crate::table::tombstone::{DatabaseTombstone, Met};
+use crate::table::tombstone::{DatabaseTombstone, MatchedSeries};
 
 /// After a delete, reads must merge the points in memory until they are flushed. This is the minimum interval at which
 /// deletes ask for a flush.
-const FLUSH_EACH: Duration = Duration::from_secs(60);
+const MIN_FLUSH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A request to delete points.
 #[derive(Debug, Clone)]
-pub(crate) struct Delete<'a> {
+pub(crate) struct DeleteRequest<'a> {
     pub database: &'a str,
     /// `None`: all retention policies.
     pub policy: Option<&'a str>,
@@ -41,81 +43,90 @@ pub(crate) struct Delete<'a> {
 }
 
 /// Deletes points. Series without any point left leave the index.
-pub(crate) fn delete(state: &EngineState, order: &Order<'_>, delete: &Delete<'_>) -> Result<()> {
-    let mut stone = draft(delete)?;
+pub(crate) fn delete(
+    state: &EngineState,
+    context: &ChangeContext<'_>,
+    delete: &DeleteRequest<'_>,
+) -> Result<()> {
+    let mut tombstone = draft_tombstone(delete)?;
     // This runs before writes have to wait, since finding the series takes longer the more there are.
-    let (_, tables) = bind(state, delete.database, &mut stone)?;
-    let mut met: Vec<(Arc<Table>, Met)> = tables
+    let (_, tables) = bind_tombstone(state, delete.database, &mut tombstone)?;
+    let mut matches: Vec<(Arc<Table>, MatchedSeries)> = tables
         .into_iter()
         .map(|table| {
-            let met = Met::new(stone.filter(), &table.read().series);
-            (table, met)
+            let matched = MatchedSeries::new(tombstone.filter(), &table.read().series);
+            (table, matched)
         })
         .collect();
-    let (stone, tables) = {
+    let (tombstone, tables) = {
         let positions = state.positions.lock();
         // The names may belong to other tables by now.
-        let (mut record, tables) = bind(state, delete.database, &mut stone)?;
+        let (mut record, tables) = bind_tombstone(state, delete.database, &mut tombstone)?;
         let database = &record.stored_name().to_string();
-        met.retain(|(table, _)| {
-            table.stored.database == *database && stone.concerns_table(&table.stored)
+        matches.retain(|(table, _)| {
+            table.stored_name.database == *database
+                && tombstone.applies_to_table(&table.stored_name)
         });
         let record = match delete.measurements {
             MeasurementScope::Fields(measurement, fields) => {
-                record.forget_types(measurement, |field| fields.contains(field));
+                record.remove_declared_types(measurement, |field| fields.contains(field));
                 Some(record)
             }
             _ => None,
         };
-        let mut meets = |table: &Arc<Table>| {
+        let mut has_matching_series = |table: &Arc<Table>| {
             let inner = table.read();
-            let known = met.iter_mut().find(|(own, _)| Arc::ptr_eq(own, table));
-            let mut new = Met::default();
-            let met = known.map_or(&mut new, |(_, met)| met);
-            met.extend(stone.filter(), &inner.series);
-            met.meets(&inner.series)
+            let existing = matches
+                .iter_mut()
+                .find(|(other, _)| Arc::ptr_eq(other, table));
+            let mut fresh = MatchedSeries::default();
+            let matched = existing.map_or(&mut fresh, |(_, matched)| matched);
+            matched.extend(tombstone.filter(), &inner.series);
+            matched.has_live_series(&inner.series)
         };
         // The tombstone must wait for late writes, even if it matches nothing now.
-        if !state.expects_late_writes() && !tables.iter().any(&mut meets) {
-            return record.map_or(Ok(()), |record| save(state, order, record));
+        if !state.expects_late_writes() && !tables.iter().any(&mut has_matching_series) {
+            return record.map_or(Ok(()), |record| save(state, context, record));
         }
-        stamp(state, &mut stone, delete.version, positions.visible);
-        let stone = Arc::new(stone);
+        stamp_tombstone(state, &mut tombstone, delete.version, positions.visible);
+        let tombstone = Arc::new(tombstone);
         let mut changes = CatalogTransaction::default();
-        let covered = add_tombstone(state, &mut changes, database, &stone);
+        let covered = add_tombstone(state, &mut changes, database, &tombstone);
         if let Some(record) = &record {
             changes.update_database(record);
         }
-        order.commit(state, changes)?;
+        context.commit(state, changes)?;
         let mut schema = state.schema.write();
-        for (table, met) in met {
-            table.write().push_tombstone(stone.clone(), Some(met));
+        for (table, matched) in matches {
+            table
+                .write()
+                .push_tombstone(tombstone.clone(), Some(matched));
         }
-        schema.push_tombstone(database, &stone);
+        schema.push_tombstone(database, &tombstone);
         if let Some(record) = record {
             schema.set_database(record);
         }
         // They are removed last, so that a reader in between sees at least one of them.
         schema.forget_tombstones(database, &covered);
-        let tables = watched(&stone, tables);
-        (stone, tables)
+        let tables = watch_tables(&tombstone, tables);
+        (tombstone, tables)
     };
-    ask_for_flush(state);
+    request_flush(state);
     state
         .deletes
-        .settle(stone, tables, state.config.delete_wait)
+        .schedule_cleanup(tombstone, tables, state.config.delete_timeout)
 }
 
 /// Ties a tombstone to the current names of a database. Returns the database, and the tables that it applies to.
-pub(crate) fn bind(
+pub(crate) fn bind_tombstone(
     state: &EngineState,
     database: &str,
-    stone: &mut DatabaseTombstone,
+    tombstone: &mut DatabaseTombstone,
 ) -> Result<(Database, Vec<Arc<Table>>)> {
     let schema = state.schema.read();
     let database = schema.database(database)?;
-    stone.bind(&database.measurement_names);
-    let tables = schema.concerned(database.stored_name(), stone);
+    tombstone.bind(&database.measurement_names);
+    let tables = schema.affected_tables(database.stored_name(), tombstone);
     Ok((database.clone(), tables))
 }
 
@@ -123,7 +134,7 @@ pub(crate) fn bind(
 ///
 /// # Errors
 /// When a regular expression is invalid.
-pub(crate) fn draft(delete: &Delete<'_>) -> Result<DatabaseTombstone> {
+pub(crate) fn draft_tombstone(delete: &DeleteRequest<'_>) -> Result<DatabaseTombstone> {
     DatabaseTombstone::new(Tombstone {
         version: Version::ZERO,
         floor: Version::ZERO,
@@ -134,25 +145,25 @@ pub(crate) fn draft(delete: &Delete<'_>) -> Result<DatabaseTombstone> {
         min_time: delete.time.0,
         max_time: delete.time.1,
         seq: 0,
-        log_position: 0,
+        wal_position: 0,
     })
 }
 
 /// Gives a tombstone its version, its number and a position in the WAL.
-pub(crate) fn stamp(
+pub(crate) fn stamp_tombstone(
     state: &EngineState,
-    stone: &mut DatabaseTombstone,
+    tombstone: &mut DatabaseTombstone,
     version: Option<Version>,
-    log_position: u64,
+    wal_position: u64,
 ) {
-    let tombstone = &mut stone.tombstone;
-    tombstone.version = state.version_of(version);
-    tombstone.seq = state
+    let record = &mut tombstone.tombstone;
+    record.version = state.assign_version(version);
+    record.seq = state
         .inventory
         .last_tombstone
         .fetch_add(1, Ordering::Relaxed)
         + 1;
-    tombstone.log_position = log_position;
+    record.wal_position = wal_position;
 }
 
 /// Adds a tombstone to the changes of the catalog and removes the ones that it covers; returns their numbers. A
@@ -161,29 +172,32 @@ pub(crate) fn add_tombstone(
     state: &EngineState,
     changes: &mut CatalogTransaction,
     database: &str,
-    stone: &DatabaseTombstone,
+    tombstone: &DatabaseTombstone,
 ) -> Vec<u64> {
-    let covered = state.schema.read().covered_by(database, stone);
+    let covered = state.schema.read().covered_by(database, tombstone);
     for seq in &covered {
         changes.remove_tombstone(database, *seq);
     }
-    changes.tombstone(database, &stone.tombstone);
+    changes.tombstone(database, &tombstone.tombstone);
     covered
 }
 
-fn ask_for_flush(state: &EngineState) {
-    let mut asked = state.flush.last_for_delete.lock();
-    if asked.is_none_or(|at| state.since(at) >= FLUSH_EACH) {
-        *asked = Some(state.monotonic.now());
-        state.demand_flush();
+fn request_flush(state: &EngineState) {
+    let mut last_request = state.flush.last_for_delete.lock();
+    if last_request.is_none_or(|time| state.elapsed_since(time) >= MIN_FLUSH_INTERVAL) {
+        *last_request = Some(state.monotonic.now());
+        state.request_flush();
     }
 }
 
 /// Starts to watch writes to tables after a delete. Call it under the lock of the positions.
-pub(crate) fn watched(stone: &DatabaseTombstone, tables: Vec<Arc<Table>>) -> Vec<Watched> {
+pub(crate) fn watch_tables(
+    tombstone: &DatabaseTombstone,
+    tables: Vec<Arc<Table>>,
+) -> Vec<WatchedTable> {
     // An older row that arrives now may lie outside of the deleted times, or have other fields.
-    let after = match stone.tombstone.hides_all_older() {
-        true => stone.tombstone.version,
+    let after = match tombstone.tombstone.hides_all_older() {
+        true => tombstone.tombstone.version,
         false => Version::ZERO,
     };
     let watched = tables.into_iter().map(|table| {
@@ -194,50 +208,57 @@ pub(crate) fn watched(stone: &DatabaseTombstone, tables: Vec<Arc<Table>>) -> Vec
 }
 
 /// Updates the series index after deletes, until the engine stops. The next start handles the remaining ones.
-pub(crate) fn settle_loop(state: &EngineState, deletes: &Receiver<Option<Unsettled>>) {
-    while let Ok(Some(unsettled)) = deletes.recv() {
+pub(crate) fn delete_cleanup_loop(state: &EngineState, deletes: &Receiver<Option<PendingDelete>>) {
+    while let Ok(Some(pending)) = deletes.recv() {
         if state.deletes.is_stopped() {
             return;
         }
-        let outcome = settle(state, &unsettled.stone, &unsettled.tables);
+        let outcome = clean_up_after_delete(state, &pending.tombstone, &pending.tables);
         if let Err(error) = &outcome {
             tracing::error!(%error, "cannot remove series without points after a delete; they are still listed");
-            unsettled.stone.hold_up();
+            pending.tombstone.mark_cleanup_blocked();
         }
-        if leaves_nothing_of_a_file(&unsettled.tables) {
-            state.retention.signal.call();
+        if has_fully_deleted_file(&pending.tables) {
+            state.retention.signal.notify();
         }
-        state.deletes.note(unsettled, outcome);
+        state.deletes.complete(pending, outcome);
     }
 }
 
 /// Returns true if deletes hide all points of a file of one of the tables.
-fn leaves_nothing_of_a_file(tables: &[Watched]) -> bool {
+fn has_fully_deleted_file(tables: &[WatchedTable]) -> bool {
     tables.iter().any(|(table, _)| {
         let inner = table.read();
         let mut files = inner.files.iter();
-        files.any(|file| inner.tombstones.hide_all_of(file))
+        files.any(|file| inner.tombstones.hides_whole_file(file))
     })
 }
 
 /// Removes series without any point left from the index of the tables that a delete matched, and frees the types of
 /// dropped fields.
-fn settle(state: &EngineState, stone: &Arc<DatabaseTombstone>, tables: &[Watched]) -> Result<()> {
+fn clean_up_after_delete(
+    state: &EngineState,
+    tombstone: &Arc<DatabaseTombstone>,
+    tables: &[WatchedTable],
+) -> Result<()> {
     for (table, watch) in tables {
-        let is_whole = stone.tombstone.hides_all_older() && watch.all_older;
-        if is_whole && stone.tombstone.is_unlimited() && forget_table(state, table, watch)? {
+        let hides_all = tombstone.tombstone.hides_all_older() && watch.all_older;
+        if hides_all
+            && tombstone.tombstone.is_unlimited()
+            && remove_table_if_unwritten(state, table, watch)?
+        {
             continue;
         }
-        free_fields(state, table, stone)?;
-        if stone.tombstone.is_replacement() {
+        free_fields(state, table, tombstone)?;
+        if tombstone.tombstone.is_replacement() {
             free_emptied_columns(state, table)?;
         }
-        let met = table.read().series.select(stone.filter());
-        match is_whole {
-            true => forget_unwritten(state, table, watch, &met)?,
-            false => forget_without_points(state, table, watch, met)?,
+        let matched = table.read().series.select(tombstone.filter());
+        match hides_all {
+            true => remove_unwritten_series(state, table, watch, &matched)?,
+            false => remove_empty_series(state, table, watch, matched)?,
         }
     }
-    stone.settle();
+    tombstone.mark_index_cleaned();
     Ok(())
 }

@@ -5,26 +5,26 @@ use std::sync::Arc;
 
 use crate::catalog::change::FieldChange;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate};
-use crate::ddl::delete::{Delete, delete};
-use crate::ddl::{Order, save};
+use crate::ddl::delete::{DeleteRequest, delete};
+use crate::ddl::{ChangeContext, save};
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
-use crate::read::series_walk::{KeyOf, SeriesWalk, Walk};
+use crate::read::series_merge::{SeriesKeyFn, SeriesMergeSpec, SeriesMerger};
 use crate::rows::ColumnId;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
 /// The number of rows that are read at once in the search for later values.
-const PORTION_ROWS: u64 = 1 << 16;
+const CHUNK_ROWS: u64 = 1 << 16;
 /// The approximate memory for these rows in bytes.
-const PORTION_BYTES: u64 = 16 << 20;
+const CHUNK_BYTES: u64 = 16 << 20;
 
 /// Declares the type of a field in all policies of a database.
 pub(crate) fn alter_field(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     change: &FieldChange,
 ) -> Result<()> {
     let _positions = state.positions.lock();
@@ -32,26 +32,26 @@ pub(crate) fn alter_field(
     let stored = record.measurement_names.stored(&change.measurement);
     let types = record.declared_types.entry(stored.to_string()).or_default();
     types.insert(change.field.clone(), change.declared);
-    save(state, order, record)
+    save(state, context, record)
 }
 
 /// Drops fields of a measurement in all policies of a database.
 pub(crate) fn drop_fields(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     database: &str,
     measurement: &str,
     fields: &[String],
 ) -> Result<()> {
-    let request = Delete {
+    let request = DeleteRequest {
         database,
         policy: None,
         measurements: &MeasurementScope::Fields(measurement.to_string(), fields.to_vec()),
         series: &SeriesPredicate::All,
         time: (i64::MIN, i64::MAX),
-        version: order.version,
+        version: context.version,
     };
-    delete(state, order, &request)
+    delete(state, context, &request)
 }
 
 /// Frees the types of dropped fields that seemed to have later values, since writes of other nodes with later versions
@@ -59,26 +59,34 @@ pub(crate) fn drop_fields(
 pub(crate) fn free_fields(
     state: &EngineState,
     table: &Table,
-    stone: &Arc<DatabaseTombstone>,
+    tombstone: &Arc<DatabaseTombstone>,
 ) -> Result<()> {
-    let unsure: Vec<(ColumnId, Vec<Arc<FileHandle>>)> = {
+    let candidates: Vec<(ColumnId, Vec<Arc<FileHandle>>)> = {
         let inner = table.read();
-        let fields = stone.fields().unwrap_or_default().iter();
-        let columns = fields.flat_map(|field| inner.columns_of(field));
-        let unsure = columns.map(|id| (*id, inner.files_with_later(*id, stone).cloned().collect()));
-        unsure.collect()
+        let fields = tombstone.fields().unwrap_or_default().iter();
+        let columns = fields.flat_map(|field| inner.field_columns(field));
+        let candidates = columns.map(|id| {
+            (
+                *id,
+                inner
+                    .files_with_later_values(*id, tombstone)
+                    .cloned()
+                    .collect(),
+            )
+        });
+        candidates.collect()
     };
     let mut older = Vec::new();
-    for (column, files) in unsure {
+    for (column, files) in candidates {
         for file in files {
-            if !has_later_values(state, table, column, &file, stone)? {
+            if !has_later_values(state, table, column, &file, tombstone)? {
                 older.push((column, file.id));
             }
         }
     }
     if !older.is_empty() {
         let _positions = state.positions.lock();
-        table.write().drop_columns(stone, &older);
+        table.write().drop_columns(tombstone, &older);
     }
     Ok(())
 }
@@ -88,21 +96,21 @@ fn has_later_values(
     table: &Table,
     column: ColumnId,
     file: &Arc<FileHandle>,
-    stone: &Arc<DatabaseTombstone>,
+    tombstone: &Arc<DatabaseTombstone>,
 ) -> Result<bool> {
     let columns = [table.read().columns[column as usize].clone()];
-    let mut walk = SeriesWalk::new(Walk {
+    let mut walk = SeriesMerger::new(SeriesMergeSpec {
         data: &state.data,
         files: std::slice::from_ref(file),
         runs: &[],
-        wants: None,
+        filter: None,
         columns: &columns,
-        tombstones: std::slice::from_ref(stone),
+        tombstones: std::slice::from_ref(tombstone),
         time: (i64::MIN, i64::MAX),
-        rows_max: PORTION_ROWS,
-        bytes_max: PORTION_BYTES,
+        max_rows: CHUNK_ROWS,
+        max_bytes: CHUNK_BYTES,
     })?;
-    Ok(walk.next_portion()?.is_some())
+    Ok(walk.next_batch()?.is_some())
 }
 
 /// As [`free_fields`], for all dropped fields of a table at a start.
@@ -111,32 +119,32 @@ pub(crate) fn free_all_fields(state: &EngineState, table: &Table) -> Result<()> 
         .read()
         .tombstones
         .iter()
-        .any(|resolved| resolved.stone.tombstone.is_replacement());
+        .any(|resolved| resolved.definition.tombstone.is_replacement());
     if is_replaced {
         free_emptied_columns(state, table)?;
     }
-    let stones: Vec<Arc<DatabaseTombstone>> = {
+    let tombstones: Vec<Arc<DatabaseTombstone>> = {
         let inner = table.read();
-        let stones = inner.tombstones.iter().map(|held| &held.stone);
-        stones
-            .filter(|own| own.fields().is_some())
+        let tombstones = inner.tombstones.iter().map(|resolved| &resolved.definition);
+        tombstones
+            .filter(|tombstone| tombstone.fields().is_some())
             .cloned()
             .collect()
     };
-    stones
+    tombstones
         .iter()
-        .try_for_each(|stone| free_fields(state, table, stone))
+        .try_for_each(|tombstone| free_fields(state, table, tombstone))
 }
 
 /// How often the search for emptied columns is repeated when a flush or compaction gets in between.
-const SEARCH_ATTEMPTS: usize = 5;
+const MAX_SEARCH_ATTEMPTS: usize = 5;
 
 /// Drops the columns that a migration has left without a value. InfluxDB frees the fields of a dropped measurement,
 /// and its clients rely on that to change a type.
 pub(crate) fn free_emptied_columns(state: &EngineState, table: &Table) -> Result<()> {
     let columns = table.read().columns.len() as ColumnId;
     for column in 0..columns {
-        for _ in 0..SEARCH_ATTEMPTS {
+        for _ in 0..MAX_SEARCH_ATTEMPTS {
             let Some(sources) = ColumnSources::if_all_have_deletes(table, column) else {
                 break;
             };
@@ -175,9 +183,12 @@ impl ColumnSources {
         let runs = runs.filter(|run| run.rows.column(column).is_some());
         let may_be_empty = !inner.dropped_columns.contains(&column)
             && files.clone().all(|file| inner.has_deletes_in(file))
-            && runs
-                .clone()
-                .all(|run| inner.tombstones.iter().any(|stone| stone.concerns_run(run)));
+            && runs.clone().all(|run| {
+                inner
+                    .tombstones
+                    .iter()
+                    .any(|tombstone| tombstone.applies_to_run(run))
+            });
         may_be_empty.then(|| Self {
             files: files.cloned().collect(),
             runs: runs.cloned().collect(),
@@ -195,31 +206,31 @@ impl ColumnSources {
     fn have_values(&self, state: &EngineState, table: &Table, column: ColumnId) -> Result<bool> {
         let (columns, tombstones) = {
             let inner = table.read();
-            let stones = inner
+            let tombstones = inner
                 .tombstones
                 .iter()
-                .map(|resolved| resolved.stone.clone());
-            (inner.columns.clone(), stones.collect::<Vec<_>>())
+                .map(|resolved| resolved.definition.clone());
+            (inner.columns.clone(), tombstones.collect::<Vec<_>>())
         };
         let key = |id| table.read().series.key(id).to_vec();
         let runs: Vec<_> = self
             .runs
             .iter()
-            .map(|run| (run.rows.as_ref(), &key as KeyOf<'_>))
+            .map(|run| (run.rows.as_ref(), &key as SeriesKeyFn<'_>))
             .collect();
-        let mut walk = SeriesWalk::new(Walk {
+        let mut walk = SeriesMerger::new(SeriesMergeSpec {
             data: &state.data,
             files: &self.files,
             runs: &runs,
-            wants: None,
+            filter: None,
             columns: &columns,
             tombstones: &tombstones,
             time: (i64::MIN, i64::MAX),
-            rows_max: PORTION_ROWS,
-            bytes_max: PORTION_BYTES,
+            max_rows: CHUNK_ROWS,
+            max_bytes: CHUNK_BYTES,
         })?;
-        while let Some(portion) = walk.next_portion()? {
-            let values = portion.rows.column(column).map(|column| &column.values);
+        while let Some(chunk) = walk.next_batch()? {
+            let values = chunk.rows.column(column).map(|column| &column.values);
             if values.is_some_and(|values| values.null_count() < values.len()) {
                 return Ok(true);
             }

@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName};
-use crate::ddl::delete::{Delete, add_tombstone, bind, draft, stamp, watched};
-use crate::ddl::{Order, discard, remove_files, save_with};
+use crate::ddl::delete::{
+    DeleteRequest, add_tombstone, bind_tombstone, draft_tombstone, stamp_tombstone, watch_tables,
+};
+use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save_with};
 use crate::error::Result;
 use crate::state::EngineState;
 use crate::table::Table;
@@ -14,60 +16,61 @@ use crate::table::Table;
 /// forwarding.
 pub(crate) fn drop_measurement(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     database: &str,
     measurement: &str,
 ) -> Result<()> {
-    let delete = Delete {
+    let delete = DeleteRequest {
         database,
         policy: None,
         measurements: &MeasurementScope::One(measurement.to_string()),
         series: &SeriesPredicate::All,
         time: (i64::MIN, i64::MAX),
-        version: order.version,
+        version: context.version,
     };
-    let mut stone = draft(&delete)?;
-    let (stone, later) = {
+    let mut tombstone = draft_tombstone(&delete)?;
+    let (tombstone, surviving) = {
         let positions = state.positions.lock();
-        let (mut record, tables) = bind(state, database, &mut stone)?;
+        let (mut record, tables) = bind_tombstone(state, database, &mut tombstone)?;
         let mut changes = CatalogTransaction::default();
-        if let Some(index) = record.measurement_names.release(measurement) {
+        if let Some(index) = record.measurement_names.stop_forwarding(measurement) {
             changes.rename(&record, index);
         }
-        record.forget_types(measurement, |_| true);
+        record.remove_declared_types(measurement, |_| true);
         let database = &record.stored_name().to_string();
-        stamp(state, &mut stone, order.version, positions.visible);
-        let stone = Arc::new(stone);
+        stamp_tombstone(state, &mut tombstone, context.version, positions.visible);
+        let tombstone = Arc::new(tombstone);
         if tables.is_empty() && !state.expects_late_writes() {
-            return save_with(state, order, record, changes);
+            return save_with(state, context, record, changes);
         }
         // Tables with later writes from another node stay.
-        let version = stone.tombstone.version;
-        let (later, whole): (Vec<Arc<Table>>, Vec<Arc<Table>>) = tables
+        let version = tombstone.tombstone.version;
+        let (surviving, dropped): (Vec<Arc<Table>>, Vec<Arc<Table>>) = tables
             .into_iter()
             .partition(|table| table.read().max_version() >= version);
         changes.update_database(&record);
-        let covered = add_tombstone(state, &mut changes, database, &stone);
-        for table in &whole {
-            changes.remove_table(&table.stored);
+        let covered = add_tombstone(state, &mut changes, database, &tombstone);
+        for table in &dropped {
+            changes.remove_table(&table.stored_name);
         }
-        remove_files(&mut changes, &whole);
-        order.commit(state, changes)?;
+        mark_files_as_garbage(&mut changes, &dropped);
+        context.commit(state, changes)?;
         let removed = {
             let mut schema = state.schema.write();
-            let is_whole = |name: &TableName| whole.iter().any(|table| table.stored == *name);
-            let removed = schema.remove_tables(is_whole);
+            let is_dropped =
+                |name: &TableName| dropped.iter().any(|table| table.stored_name == *name);
+            let removed = schema.remove_tables(is_dropped);
             schema.set_database(record);
-            schema.push_tombstone(database, &stone);
+            schema.push_tombstone(database, &tombstone);
             schema.forget_tombstones(database, &covered);
             removed
         };
-        discard(state, &removed);
-        let later = watched(&stone, later);
-        (stone, later)
+        discard_tables(state, &removed);
+        let surviving = watch_tables(&tombstone, surviving);
+        (tombstone, surviving)
     };
     state
         .deletes
-        .settle(stone, later, state.config.delete_wait)?;
+        .schedule_cleanup(tombstone, surviving, state.config.delete_timeout)?;
     Ok(())
 }

@@ -4,38 +4,40 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::catalog::CatalogTransaction;
-use crate::catalog::change::Change;
-use crate::catalog::migration::{Author, MigratedUser, Migration, MigrationStep, Ownership};
+use crate::catalog::change::SchemaChange;
+use crate::catalog::migration::{ChangeAuthor, MigratedUser, Migration, MigrationStep, Ownership};
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
 use crate::clock::Version;
 use crate::clock::migrated::MigrationVersions;
-use crate::ddl::Order;
-use crate::ddl::delete::{Delete, add_tombstone, bind, draft, stamp, watched};
+use crate::ddl::ChangeContext;
+use crate::ddl::delete::{
+    DeleteRequest, add_tombstone, bind_tombstone, draft_tombstone, stamp_tombstone, watch_tables,
+};
 use crate::error::{MigrationError, Result};
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
-pub(crate) fn take_step(
+pub(crate) fn apply_step(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     step: &MigrationStep,
 ) -> Result<()> {
     match step {
         MigrationStep::Open {
-            source_marks,
-            forgets_users,
-        } => open(state, order, source_marks, *forgets_users),
-        MigrationStep::BeginRun { as_of_ns } => update(state, order, |migration| {
+            source_fingerprints,
+            reset_users,
+        } => open(state, context, source_fingerprints, *reset_users),
+        MigrationStep::BeginRun { as_of_ns } => update(state, context, |migration| {
             let versions = migration.versions();
             let last = migration.last_run.unwrap_or(versions.first);
             migration.last_run = Some(versions.for_snapshot(*as_of_ns).max(Version(last.0 + 1)));
         }),
-        MigrationStep::Link { database, link } => update(state, order, |migration| {
+        MigrationStep::Link { database, link } => update(state, context, |migration| {
             let database = migration.databases.entry(database.clone()).or_default();
             database.link = Some(link.clone());
         }),
-        MigrationStep::SyncUsers { as_of_ns } => update(state, order, |migration| {
+        MigrationStep::SyncUsers { as_of_ns } => update(state, context, |migration| {
             migration.users_as_of_ns = migration.users_as_of_ns.max(*as_of_ns);
         }),
         MigrationStep::Replace {
@@ -43,8 +45,8 @@ pub(crate) fn take_step(
             policy,
             time,
             run,
-        } => replace(state, order, (database, policy), *time, *run),
-        MigrationStep::Verified { run, databases } => update(state, order, |migration| {
+        } => replace_range(state, context, (database, policy), *time, *run),
+        MigrationStep::Verified { run, databases } => update(state, context, |migration| {
             for name in databases {
                 let database = migration.databases.get_mut(name);
                 let record = database.and_then(|database| database.link.as_mut()?.run.as_mut());
@@ -53,8 +55,12 @@ pub(crate) fn take_step(
                 }
             }
         }),
-        MigrationStep::Close { is_finished } => update(state, order, |migration| {
-            close(migration, state.version_of(order.version), *is_finished);
+        MigrationStep::Close { is_finished } => update(state, context, |migration| {
+            close(
+                migration,
+                state.assign_version(context.version),
+                *is_finished,
+            );
         }),
         // `perform` has unwrapped the change, so this one was inside another.
         MigrationStep::Apply { .. } => Err(MigrationError::SchemaChanged.into()),
@@ -63,30 +69,39 @@ pub(crate) fn take_step(
 
 /// Records a client's change that has changed nothing here, such as the drop of a database that was not copied yet. It
 /// still applies on top of the other server's schema.
-pub(crate) fn record_change_without_effect(state: &EngineState, order: &Order<'_>) -> Result<()> {
+pub(crate) fn record_change_without_effect(
+    state: &EngineState,
+    context: &ChangeContext<'_>,
+) -> Result<()> {
     let may_have_no_effect = matches!(
-        order.change,
+        context.change,
         Some((
-            Change::CreateDatabase { .. } | Change::CreatePolicy { .. } | Change::DropPolicy { .. },
-            Author::Client
+            SchemaChange::CreateDatabase { .. }
+                | SchemaChange::CreatePolicy { .. }
+                | SchemaChange::DropPolicy { .. },
+            ChangeAuthor::Client
         ))
     );
     if !may_have_no_effect {
         return Ok(());
     }
     let _positions = state.positions.lock();
-    if order.migration_after(state)?.is_none() {
+    if context.migration_after(state)?.is_none() {
         return Ok(());
     }
     // The caller records the entry. After a crash in between it is applied again, which changes nothing.
-    let order = Order {
-        change: order.change,
-        ..Order::default()
+    let context = ChangeContext {
+        change: context.change,
+        ..ChangeContext::default()
     };
-    order.commit(state, CatalogTransaction::default())
+    context.commit(state, CatalogTransaction::default())
 }
 
-fn update(state: &EngineState, order: &Order<'_>, edit: impl FnOnce(&mut Migration)) -> Result<()> {
+fn update(
+    state: &EngineState,
+    context: &ChangeContext<'_>,
+    edit: impl FnOnce(&mut Migration),
+) -> Result<()> {
     let _positions = state.positions.lock();
     let mut migration = state.schema.read().open_migration()?.clone();
     edit(&mut migration);
@@ -94,46 +109,48 @@ fn update(state: &EngineState, order: &Order<'_>, edit: impl FnOnce(&mut Migrati
     if !migration.is_open() {
         changes.remove_verified_ranges();
     }
-    save(state, order, migration, changes)
+    save(state, context, migration, changes)
 }
 
 fn save(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     migration: Migration,
     mut changes: CatalogTransaction,
 ) -> Result<()> {
     changes.migration(Some(&migration));
-    order.commit(state, changes)?;
+    context.commit(state, changes)?;
     state.schema.write().migration = Some(migration);
     Ok(())
 }
 
 fn open(
     state: &EngineState,
-    order: &Order<'_>,
-    source_marks: &BTreeSet<String>,
-    forgets_users: bool,
+    context: &ChangeContext<'_>,
+    source_fingerprints: &BTreeSet<String>,
+    reset_users: bool,
 ) -> Result<()> {
     let _positions = state.positions.lock();
     let mut previous = state.schema.read().migration.clone();
     if let Some(mut migration) = previous.take_if(|migration| migration.is_open()) {
-        migration.source_marks.extend(source_marks.iter().cloned());
-        return save(state, order, migration, CatalogTransaction::default());
+        migration
+            .source_fingerprints
+            .extend(source_fingerprints.iter().cloned());
+        return save(state, context, migration, CatalogTransaction::default());
     }
     let mut previous = previous.unwrap_or_default();
-    if previous.number >= MigrationVersions::COUNT_MAX {
-        return Err(MigrationError::TooMany(previous.number).into());
+    if previous.number >= MigrationVersions::MAX_MIGRATIONS {
+        return Err(MigrationError::TooManyMigrations(previous.number).into());
     }
-    if forgets_users {
+    if reset_users {
         previous.users.clear();
     }
     // Only a clock that was never set is below it.
     state.clock.observe(Version::ABOVE_MIGRATED);
     let migration = Migration {
         number: previous.number + 1,
-        opened: state.version_of(order.version),
-        source_marks: source_marks.clone(),
+        opened: state.assign_version(context.version),
+        source_fingerprints: source_fingerprints.clone(),
         users: previous.users,
         finished_databases: previous.finished_databases,
         ..Migration::default()
@@ -141,18 +158,21 @@ fn open(
     let mut changes = CatalogTransaction::default();
     changes.remove_verified_ranges();
     let renewed = renew_tombstones(state, &migration, &mut changes)?;
-    save(state, order, migration, changes)?;
+    save(state, context, migration, changes)?;
     let mut schema = state.schema.write();
-    for (database, old_seq, stone) in renewed {
+    for (database, old_seq, tombstone) in renewed {
         // In this order, readers always see one of the two.
-        schema.push_tombstone(&database, &stone);
+        schema.push_tombstone(&database, &tombstone);
         schema.forget_tombstones(&database, &[old_seq]);
     }
     Ok(())
 }
 
 /// A copy of a tombstone that spares a migration's data; `None` if it already does, or is newer than the migration.
-pub(crate) fn sparing(tombstone: &Tombstone, migration: &Migration) -> Option<Tombstone> {
+pub(crate) fn sparing_migrated_data(
+    tombstone: &Tombstone,
+    migration: &Migration,
+) -> Option<Tombstone> {
     let is_earlier = tombstone.version < migration.opened && tombstone.floor == Version::ZERO;
     is_earlier.then(|| Tombstone {
         floor: migration.versions().end,
@@ -172,17 +192,21 @@ fn renew_tombstones(
     let mut renewed = Vec::new();
     for database in schema.stored_names() {
         for old in schema.tombstones(database) {
-            let Some(tombstone) = sparing(&old.tombstone, migration) else {
+            let Some(tombstone) = sparing_migrated_data(&old.tombstone, migration) else {
                 continue;
             };
-            let (version, log_position) = (tombstone.version, tombstone.log_position);
-            let mut stone = DatabaseTombstone::new(tombstone)?;
-            stamp(state, &mut stone, Some(version), log_position);
+            let (version, wal_position) = (tombstone.version, tombstone.wal_position);
+            let mut replacement = DatabaseTombstone::new(tombstone)?;
+            stamp_tombstone(state, &mut replacement, Some(version), wal_position);
             // The index cleanup of its predecessor is done or pending.
-            stone.settle();
+            replacement.mark_index_cleaned();
             changes.remove_tombstone(database, old.tombstone.seq);
-            changes.tombstone(database, &stone.tombstone);
-            renewed.push((database.to_string(), old.tombstone.seq, Arc::new(stone)));
+            changes.tombstone(database, &replacement.tombstone);
+            renewed.push((
+                database.to_string(),
+                old.tombstone.seq,
+                Arc::new(replacement),
+            ));
         }
     }
     Ok(renewed)
@@ -212,27 +236,27 @@ fn close(migration: &mut Migration, version: Version, is_finished: bool) {
 
 /// Hides what the migration had copied into a range of time before a run. The run has written its own points by now,
 /// so readers never see the range empty.
-fn replace(
+fn replace_range(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     (database, policy): (&str, &str),
     time: (i64, i64),
     run: Version,
 ) -> Result<()> {
-    let (stone, tables) = {
+    let (tombstone, tables) = {
         let positions = state.positions.lock();
         let (floor, joined) = {
             let schema = state.schema.read();
             let migration = schema.open_migration()?;
             migration.source_link(database, policy)?;
             migration.check_run(database, run)?;
-            let stones = schema.tombstones(schema.database(database)?.stored_name());
+            let tombstones = schema.tombstones(schema.database(database)?.stored_name());
             (
                 migration.versions().first,
-                join_neighbours(stones, policy, time, run),
+                join_neighbours(tombstones, policy, time, run),
             )
         };
-        let mut stone = draft(&Delete {
+        let mut tombstone = draft_tombstone(&DeleteRequest {
             database,
             policy: Some(policy),
             measurements: &MeasurementScope::All,
@@ -240,44 +264,47 @@ fn replace(
             time: joined,
             version: Some(run),
         })?;
-        stone.tombstone.floor = floor;
-        let (record, mut tables) = bind(state, database, &mut stone)?;
-        stamp(state, &mut stone, Some(run), positions.visible);
-        let stone = Arc::new(stone);
+        tombstone.tombstone.floor = floor;
+        let (record, mut tables) = bind_tombstone(state, database, &mut tombstone)?;
+        stamp_tombstone(state, &mut tombstone, Some(run), positions.visible);
+        let tombstone = Arc::new(tombstone);
         let mut changes = CatalogTransaction::default();
-        let covered = add_tombstone(state, &mut changes, record.stored_name(), &stone);
-        order.commit(state, changes)?;
+        let covered = add_tombstone(state, &mut changes, record.stored_name(), &tombstone);
+        context.commit(state, changes)?;
         let mut schema = state.schema.write();
-        schema.push_tombstone(record.stored_name(), &stone);
+        schema.push_tombstone(record.stored_name(), &tombstone);
         schema.forget_tombstones(record.stored_name(), &covered);
         tables.retain(|table| has_older_rows(table, time, run));
         if !tables.is_empty() {
             // The types of replaced values count until those have left memory and files.
-            state.demand_flush();
+            state.request_flush();
         }
-        let tables = watched(&stone, tables);
-        (stone, tables)
+        let tables = watch_tables(&tombstone, tables);
+        (tombstone, tables)
     };
     state
         .deletes
-        .settle(stone, tables, state.config.delete_wait)
+        .schedule_cleanup(tombstone, tables, state.config.delete_timeout)
 }
 
 /// Extends a range of time by the run's tombstones next to it, so that thousands of shards leave one tombstone.
 fn join_neighbours(
-    stones: &[Arc<DatabaseTombstone>],
+    tombstones: &[Arc<DatabaseTombstone>],
     policy: &str,
     time: (i64, i64),
     run: Version,
 ) -> (i64, i64) {
-    let neighbours = stones.iter().map(|stone| &stone.tombstone).filter(|stone| {
-        stone.version == run
-            && stone.policy.as_deref() == Some(policy)
-            && stone.min_time <= time.1.saturating_add(1)
-            && stone.max_time >= time.0.saturating_sub(1)
-    });
-    neighbours.fold(time, |(start, end), stone| {
-        (start.min(stone.min_time), end.max(stone.max_time))
+    let neighbours = tombstones
+        .iter()
+        .map(|tombstone| &tombstone.tombstone)
+        .filter(|tombstone| {
+            tombstone.version == run
+                && tombstone.policy.as_deref() == Some(policy)
+                && tombstone.min_time <= time.1.saturating_add(1)
+                && tombstone.max_time >= time.0.saturating_sub(1)
+        });
+    neighbours.fold(time, |(start, end), tombstone| {
+        (start.min(tombstone.min_time), end.max(tombstone.max_time))
     })
 }
 

@@ -3,21 +3,21 @@
 use crate::catalog::CatalogTransaction;
 use crate::catalog::database::{Policy, PolicyChange};
 use crate::catalog::record::TableName;
-use crate::ddl::{Order, discard, remove_files, save};
+use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
 /// Creates a retention policy. Creating the same one again is no error.
 pub(crate) fn create_policy(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     database: &str,
     name: &str,
     change: &PolicyChange,
 ) -> Result<()> {
     let _positions = state.positions.lock();
     let mut record = state.schema.read().database(database)?.clone();
-    let policy = Policy::new(name, change, state.version_of(order.version))?;
+    let policy = Policy::new(name, change, state.assign_version(context.version))?;
     match record
         .policies
         .iter()
@@ -35,29 +35,33 @@ pub(crate) fn create_policy(
     if change.default {
         record.default_policy = name.to_string();
     }
-    save(state, order, record)
+    save(state, context, record)
 }
 
 /// Changes a retention policy.
 pub(crate) fn alter_policy(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     database: &str,
     name: &str,
     change: &PolicyChange,
 ) -> Result<()> {
     let _positions = state.positions.lock();
     let mut record = state.schema.read().database(database)?.clone();
-    record.alter_policy(name, change, state.version_of(order.version).time_ns())?;
-    save(state, order, record)?;
-    state.retention.signal.call();
+    record.alter_policy(
+        name,
+        change,
+        state.assign_version(context.version).time_ns(),
+    )?;
+    save(state, context, record)?;
+    state.retention.signal.notify();
     Ok(())
 }
 
 /// Drops a retention policy with its points. It is no error if the policy does not exist.
 pub(crate) fn drop_policy(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     database: &str,
     name: &str,
 ) -> Result<()> {
@@ -73,27 +77,29 @@ pub(crate) fn drop_policy(
     let mut changes = CatalogTransaction::default();
     changes.update_database(&record);
     let stored = &record.stored_name().to_string();
-    let of_policy = |table: &TableName| table.database == *stored && table.policy == name;
+    let is_in_policy = |table: &TableName| table.database == *stored && table.policy == name;
     {
         let schema = state.schema.read();
         let mut tables = schema.tables(Some(database));
-        tables.retain(|table| of_policy(&table.stored));
+        tables.retain(|table| is_in_policy(&table.stored_name));
         for table in &tables {
-            changes.remove_table(&table.stored);
+            changes.remove_table(&table.stored_name);
         }
-        remove_files(&mut changes, &tables);
-        let stones = schema.tombstones(stored).iter();
-        for stone in stones.filter(|stone| stone.tombstone.policy.as_deref() == Some(name)) {
-            changes.remove_tombstone(stored, stone.tombstone.seq);
+        mark_files_as_garbage(&mut changes, &tables);
+        let tombstones = schema.tombstones(stored).iter();
+        for tombstone in
+            tombstones.filter(|tombstone| tombstone.tombstone.policy.as_deref() == Some(name))
+        {
+            changes.remove_tombstone(stored, tombstone.tombstone.seq);
         }
     }
-    order.commit(state, changes)?;
+    context.commit(state, changes)?;
     let removed = {
         let mut schema = state.schema.write();
         schema.set_database(record);
         schema.drop_tombstones(stored, Some(name));
-        schema.remove_tables(of_policy)
+        schema.remove_tables(is_in_policy)
     };
-    discard(state, &removed);
+    discard_tables(state, &removed);
     Ok(())
 }

@@ -7,32 +7,32 @@ use crate::catalog::change::{MeasurementRename, NameChange};
 use crate::catalog::database::Database;
 use crate::catalog::names::Rename;
 use crate::catalog::record::LastRun;
-use crate::ddl::Order;
+use crate::ddl::ChangeContext;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 use crate::table::schema::Schema;
 
 /// The maximum number of renames of measurements in one database. They all stay in memory and in every backup.
-const RENAMES_MAX: usize = 100_000;
+const MAX_RENAMES: usize = 100_000;
 /// The maximum number of forwarded old names of one database, whose record keeps them all.
-const OLD_NAMES_MAX: usize = 100;
+const MAX_OLD_NAMES: usize = 100;
 
 /// Renames a database. Privileges and the last runs of its continuous queries follow it.
 pub(crate) fn rename_database(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     name: &NameChange,
 ) -> Result<()> {
     let NameChange { from, to, .. } = name;
     let _positions = state.positions.lock();
-    let now_ns = state.version_of(order.version).time_ns();
+    let now_ns = state.assign_version(context.version).time_ns();
     let schema = state.schema.read();
     let forwarded = schema.database(from)?.old_names.iter();
     let forwarded = forwarded.filter(|(old, until)| *old != to && now_ns < **until);
-    if name.forward_ns > 0 && forwarded.count() >= OLD_NAMES_MAX {
+    if name.forward_ns > 0 && forwarded.count() >= MAX_OLD_NAMES {
         return Err(StorageError::TooManyOldNames {
             database: from.clone(),
-            limit: OLD_NAMES_MAX,
+            limit: MAX_OLD_NAMES,
         });
     }
     if schema.databases.contains_key(to) {
@@ -40,7 +40,7 @@ pub(crate) fn rename_database(
     }
     let is_affected =
         |database: &Database| database.name == *from || database.old_names.contains_key(to);
-    let databases = edited(&schema, name, is_affected, |database| {
+    let databases = edited_databases(&schema, name, is_affected, |database| {
         database
             .old_names
             .retain(|old, until| old != to && now_ns < *until);
@@ -65,7 +65,10 @@ pub(crate) fn rename_database(
             changes.user(user);
         }
     }
-    let runs = schema.last_runs.iter().filter(|((of, _), _)| of == from);
+    let runs = schema
+        .last_runs
+        .iter()
+        .filter(|((database, _), _)| database == from);
     let runs = runs.map(|((_, query), at_ns)| LastRun {
         database: to.clone(),
         name: query.clone(),
@@ -74,7 +77,7 @@ pub(crate) fn rename_database(
     let runs: Vec<LastRun> = runs.collect();
     runs.iter().for_each(|run| changes.last_run(run));
     drop(schema);
-    order.commit(state, changes)?;
+    context.commit(state, changes)?;
 
     let mut schema = state.schema.write();
     schema.databases.remove(from);
@@ -94,12 +97,12 @@ pub(crate) fn rename_database(
 /// so the nodes of a cluster could disagree about it here.
 pub(crate) fn rename_measurement(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     change: &MeasurementRename,
 ) -> Result<()> {
     let MeasurementRename { database, name, .. } = change;
     let _positions = state.positions.lock();
-    let version = state.version_of(order.version);
+    let version = state.assign_version(context.version);
     let schema = state.schema.read();
     let renames = &schema.database(database)?.measurement_names;
     let unseen = renames.renames_from(change.renames_seen as usize);
@@ -107,17 +110,17 @@ pub(crate) fn rename_measurement(
         .flat_map(|other| [&other.from, &other.to])
         .find(|other| **other == name.from || **other == name.to);
     if let Some(affected) = affected {
-        return Err(StorageError::RenamedMeanwhile(affected.clone()));
+        return Err(StorageError::ConcurrentRename(affected.clone()));
     }
-    if renames.len() >= RENAMES_MAX {
+    if renames.len() >= MAX_RENAMES {
         return Err(StorageError::TooManyRenames {
             database: database.clone(),
-            limit: RENAMES_MAX,
+            limit: MAX_RENAMES,
         });
     }
     let index = renames.len();
     let is_affected = |record: &Database| record.name == *database;
-    let databases = edited(&schema, name, is_affected, |record| {
+    let databases = edited_databases(&schema, name, is_affected, |record| {
         record.measurement_names.push(Rename {
             from: name.from.clone(),
             to: name.to.clone(),
@@ -133,7 +136,7 @@ pub(crate) fn rename_measurement(
             changes.rename(record, index);
         }
     }
-    order.commit(state, changes)?;
+    context.commit(state, changes)?;
     let mut schema = state.schema.write();
     for database in databases {
         schema.set_database(database);
@@ -148,7 +151,7 @@ fn forward_until(name: &NameChange, now_ns: i64) -> Option<i64> {
 
 /// The records that a rename changes: those that `edit` is meant for, and those with a continuous query that gets a new
 /// text.
-fn edited(
+fn edited_databases(
     schema: &Schema,
     name: &NameChange,
     is_affected: impl Fn(&Database) -> bool,
@@ -158,13 +161,13 @@ fn edited(
     let mut new_texts: HashMap<&String, &String> =
         edits.map(|text| (&text.old, &text.new)).collect();
     let mut records = Vec::new();
-    for before in schema.databases.values() {
-        let mut queries = before.continuous_queries.iter();
-        if !is_affected(before) && !queries.any(|query| new_texts.contains_key(&query.text)) {
+    for original in schema.databases.values() {
+        let mut queries = original.continuous_queries.iter();
+        if !is_affected(original) && !queries.any(|query| new_texts.contains_key(&query.text)) {
             continue;
         }
-        let mut record = before.clone();
-        if is_affected(before) {
+        let mut record = original.clone();
+        if is_affected(original) {
             edit(&mut record);
         }
         for query in &mut record.continuous_queries {

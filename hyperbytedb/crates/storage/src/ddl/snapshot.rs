@@ -9,11 +9,11 @@ use crate::catalog::CatalogTransaction;
 use crate::catalog::record::{TableName, Tombstone};
 use crate::catalog::snapshot::SchemaSnapshot;
 use crate::clock::Version;
-use crate::ddl::delete::watched;
-use crate::ddl::migration::sparing;
-use crate::ddl::{discard, remove_files};
+use crate::ddl::delete::watch_tables;
+use crate::ddl::migration::sparing_migrated_data;
+use crate::ddl::{discard_tables, mark_files_as_garbage};
 use crate::error::Result;
-use crate::state::{EngineState, Watched};
+use crate::state::{EngineState, WatchedTable};
 use crate::table::Table;
 use crate::table::schema::Schema;
 use crate::table::tombstone::DatabaseTombstone;
@@ -24,16 +24,16 @@ pub(crate) fn export(state: &EngineState) -> SchemaSnapshot {
     let schema = state.schema.read();
     let mut tombstones: Vec<(String, Tombstone)> = Vec::new();
     for database in schema.stored_names() {
-        for stone in schema.tombstones(database) {
+        for tombstone in schema.tombstones(database) {
             let shared = Tombstone {
                 seq: 0,
-                log_position: 0,
-                ..stone.tombstone.clone()
+                wal_position: 0,
+                ..tombstone.tombstone.clone()
             };
             tombstones.push((database.to_string(), shared));
         }
     }
-    tombstones.sort_by_key(|(_, stone)| stone.version);
+    tombstones.sort_by_key(|(_, tombstone)| tombstone.version);
     SchemaSnapshot {
         applied: state.applied.record(),
         databases: schema.databases.values().cloned().collect(),
@@ -47,9 +47,9 @@ pub(crate) fn export(state: &EngineState) -> SchemaSnapshot {
 /// Replaces this node's schema by `snapshot` in one transaction. Points stay if their database and policy are the same
 /// in both schemas. Everything that is missing in the snapshot or was created anew is removed.
 pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<()> {
-    let later = {
+    let pending_deletes = {
         let positions = state.positions.lock();
-        let plan = Plan::of(state, snapshot, positions.visible)?;
+        let plan = InstallPlan::new(state, snapshot, positions.visible)?;
         let mut changes = CatalogTransaction::default();
         plan.write(state, snapshot, &mut changes);
         state.catalog.commit(changes)?;
@@ -59,78 +59,82 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
             .replace(snapshot.applied.clone(), snapshot.results.iter().cloned());
         plan.publish(state, snapshot)
     };
-    state.applied.announce();
-    for (stone, tables) in later {
+    state.applied.notify_waiters();
+    for (tombstone, tables) in pending_deletes {
         state
             .deletes
-            .settle(stone, tables, state.config.delete_wait)?;
+            .schedule_cleanup(tombstone, tables, state.config.delete_timeout)?;
     }
     Ok(())
 }
 
 /// The parts of this node's schema that are removed, and the new tombstones.
-struct Plan {
+struct InstallPlan {
     /// The stored names of databases that are missing in the snapshot, or that were created anew.
     databases: BTreeSet<String>,
     /// Tables of databases and policies that are removed.
     tables: Vec<Arc<Table>>,
     /// Numbers of tombstones that are removed, by database.
-    forgotten: BTreeMap<String, Vec<u64>>,
+    removed_tombstones: BTreeMap<String, Vec<u64>>,
     added: Vec<(String, Arc<DatabaseTombstone>)>,
 }
 
-impl Plan {
-    fn of(state: &EngineState, snapshot: &SchemaSnapshot, visible: u64) -> Result<Self> {
+impl InstallPlan {
+    fn new(state: &EngineState, snapshot: &SchemaSnapshot, visible: u64) -> Result<Self> {
         let schema = state.schema.read();
-        let given: HashMap<&str, Version> = snapshot
+        let created_by_name: HashMap<&str, Version> = snapshot
             .databases
             .iter()
             .map(|database| (database.stored_name(), database.created))
             .collect();
-        let goes = |name: &str, created| given.get(name) != Some(&created);
-        let own = schema.databases.values();
-        let databases: BTreeSet<String> = own
-            .filter(|database| goes(database.stored_name(), database.created))
+        let is_removed = |name: &str, created| created_by_name.get(name) != Some(&created);
+        let local = schema.databases.values();
+        let databases: BTreeSet<String> = local
+            .filter(|database| is_removed(database.stored_name(), database.created))
             .map(|database| database.stored_name().to_string())
             .collect();
-        let kept = kept_policies(&schema, snapshot);
+        let retained = retained_policies(&schema, snapshot);
         let mut tables = schema.tables(None);
         tables.retain(|table| {
-            let policy = (table.stored.database.as_str(), table.stored.policy.as_str());
-            databases.contains(&table.stored.database) || !kept.contains(&policy)
+            let policy = (
+                table.stored_name.database.as_str(),
+                table.stored_name.policy.as_str(),
+            );
+            databases.contains(&table.stored_name.database) || !retained.contains(&policy)
         });
         // The other node forgot these tombstones when it had no more points that they hide. This node may still have
         // some; the next flush finds out.
         let is_purged = |version| version < snapshot.applied.purged_below;
-        let given = snapshot.tombstones.iter();
-        let wanted: HashSet<_> = given
-            .map(|(database, stone)| identity(database, stone))
+        let snapshot_tombstones = snapshot.tombstones.iter();
+        let snapshot_keys: HashSet<_> = snapshot_tombstones
+            .map(|(database, tombstone)| tombstone_key(database, tombstone))
             .collect();
         let mut renewed = Vec::new();
-        let mut forgotten: BTreeMap<String, Vec<u64>> = BTreeMap::new();
-        let mut held = HashSet::new();
+        let mut removed_tombstones: BTreeMap<String, Vec<u64>> = BTreeMap::new();
+        let mut present = HashSet::new();
         for database in schema.stored_names() {
-            for stone in schema.tombstones(database) {
-                let stone = &stone.tombstone;
-                let is_kept =
-                    wanted.contains(&identity(database, stone)) || is_purged(stone.version);
-                let is_kept = is_kept && !databases.contains(database);
-                let migration = snapshot.migration.as_ref().filter(|_| is_kept);
-                let successor = migration.and_then(|migration| sparing(stone, migration));
-                if is_kept && successor.is_none() {
-                    held.insert(identity(database, stone));
+            for tombstone in schema.tombstones(database) {
+                let tombstone = &tombstone.tombstone;
+                let is_retained = snapshot_keys.contains(&tombstone_key(database, tombstone))
+                    || is_purged(tombstone.version);
+                let is_retained = is_retained && !databases.contains(database);
+                let migration = snapshot.migration.as_ref().filter(|_| is_retained);
+                let successor =
+                    migration.and_then(|migration| sparing_migrated_data(tombstone, migration));
+                if is_retained && successor.is_none() {
+                    present.insert(tombstone_key(database, tombstone));
                     continue;
                 }
-                renewed.extend(successor.map(|stone| (database.to_string(), stone)));
-                forgotten
+                renewed.extend(successor.map(|tombstone| (database.to_string(), tombstone)));
+                removed_tombstones
                     .entry(database.to_string())
                     .or_default()
-                    .push(stone.seq);
+                    .push(tombstone.seq);
             }
         }
         let mut added = Vec::new();
-        for (database, stone) in snapshot.tombstones.iter().chain(&renewed) {
-            if !held.insert(identity(database, stone)) {
+        for (database, source) in snapshot.tombstones.iter().chain(&renewed) {
+            if !present.insert(tombstone_key(database, source)) {
                 continue;
             }
             let tombstone = Tombstone {
@@ -139,16 +143,16 @@ impl Plan {
                     .last_tombstone
                     .fetch_add(1, Ordering::Relaxed)
                     + 1,
-                log_position: visible,
-                ..stone.clone()
+                wal_position: visible,
+                ..source.clone()
             };
-            let stone = Arc::new(DatabaseTombstone::new(tombstone)?);
-            added.push((database.clone(), stone));
+            let tombstone = Arc::new(DatabaseTombstone::new(tombstone)?);
+            added.push((database.clone(), tombstone));
         }
         Ok(Self {
             databases,
             tables,
-            forgotten,
+            removed_tombstones,
             added,
         })
     }
@@ -160,24 +164,24 @@ impl Plan {
         changes: &mut CatalogTransaction,
     ) {
         let schema = state.schema.read();
-        for own in schema.databases.values() {
+        for local in schema.databases.values() {
             // The snapshot has the backfills in the records of its databases.
-            changes.remove_backfills(&own.name);
-            if self.databases.contains(own.stored_name()) {
-                changes.remove_database(own);
+            changes.remove_backfills(&local.name);
+            if self.databases.contains(local.stored_name()) {
+                changes.remove_database(local);
             } else if !snapshot
                 .databases
                 .iter()
-                .any(|given| given.name == own.name)
+                .any(|incoming| incoming.name == local.name)
             {
-                changes.remove_database_name(&own.name);
+                changes.remove_database_name(&local.name);
             }
         }
         for table in &self.tables {
-            changes.remove_table(&table.stored);
+            changes.remove_table(&table.stored_name);
         }
-        remove_files(changes, &self.tables);
-        for (database, seqs) in &self.forgotten {
+        mark_files_as_garbage(changes, &self.tables);
+        for (database, seqs) in &self.removed_tombstones {
             for seq in seqs {
                 changes.remove_tombstone(database, *seq);
             }
@@ -196,8 +200,8 @@ impl Plan {
         for database in &snapshot.databases {
             changes.database(database);
         }
-        for (database, stone) in &self.added {
-            changes.tombstone(database, &stone.tombstone);
+        for (database, tombstone) in &self.added {
+            changes.tombstone(database, &tombstone.tombstone);
         }
         changes.migration(snapshot.migration.as_ref());
         changes.remove_verified_ranges();
@@ -213,14 +217,15 @@ impl Plan {
         self,
         state: &EngineState,
         snapshot: &SchemaSnapshot,
-    ) -> Vec<(Arc<DatabaseTombstone>, Vec<Watched>)> {
+    ) -> Vec<(Arc<DatabaseTombstone>, Vec<WatchedTable>)> {
         let mut schema = state.schema.write();
-        let gone: HashSet<&TableName> = self.tables.iter().map(|table| &table.stored).collect();
-        let removed = schema.remove_tables(|name| gone.contains(name));
+        let dropped: HashSet<&TableName> =
+            self.tables.iter().map(|table| &table.stored_name).collect();
+        let removed = schema.remove_tables(|name| dropped.contains(name));
         for name in &self.databases {
             schema.drop_tombstones(name, None);
         }
-        for (database, seqs) in &self.forgotten {
+        for (database, seqs) in &self.removed_tombstones {
             schema.forget_tombstones(database, seqs);
         }
         schema.databases.clear();
@@ -231,45 +236,57 @@ impl Plan {
         schema.users.clone_from(&snapshot.users);
         schema.migration.clone_from(&snapshot.migration);
         schema.forget_last_runs();
-        let mut later = Vec::with_capacity(self.added.len());
-        for (database, stone) in &self.added {
-            schema.push_tombstone(database, stone);
-            let tables = schema.concerned(database, stone);
-            later.push((stone.clone(), watched(stone, tables)));
+        let mut pending_deletes = Vec::with_capacity(self.added.len());
+        for (database, tombstone) in &self.added {
+            schema.push_tombstone(database, tombstone);
+            let tables = schema.affected_tables(database, tombstone);
+            pending_deletes.push((tombstone.clone(), watch_tables(tombstone, tables)));
         }
         drop(schema);
-        discard(state, &removed);
-        later
+        discard_tables(state, &removed);
+        pending_deletes
     }
 }
 
 fn has_query(snapshot: &SchemaSnapshot, database: &str, query: &str) -> bool {
     let mut databases = snapshot.databases.iter();
-    let given = databases.find(|given| given.name == database);
-    given.is_some_and(|given| given.continuous_queries.iter().any(|own| own.name == query))
+    let incoming = databases.find(|incoming| incoming.name == database);
+    incoming.is_some_and(|incoming| {
+        incoming
+            .continuous_queries
+            .iter()
+            .any(|candidate| candidate.name == query)
+    })
 }
 
 /// The policies that are the same in both schemas, with their databases.
-fn kept_policies<'a>(schema: &Schema, snapshot: &'a SchemaSnapshot) -> HashSet<(&'a str, &'a str)> {
-    let mut kept = HashSet::new();
+fn retained_policies<'a>(
+    schema: &Schema,
+    snapshot: &'a SchemaSnapshot,
+) -> HashSet<(&'a str, &'a str)> {
+    let mut retained = HashSet::new();
     for database in &snapshot.databases {
-        let Some(own) = schema.stored_database(database.stored_name()) else {
+        let Some(local) = schema.stored_database(database.stored_name()) else {
             continue;
         };
         for policy in &database.policies {
-            let is_own = |own: &&crate::catalog::database::Policy| {
-                own.name == policy.name && own.created == policy.created
+            let is_same = |local: &&crate::catalog::database::Policy| {
+                local.name == policy.name && local.created == policy.created
             };
-            if own.policies.iter().any(|own| is_own(&own)) {
-                kept.insert((database.stored_name(), policy.name.as_str()));
+            if local.policies.iter().any(|local| is_same(&local)) {
+                retained.insert((database.stored_name(), policy.name.as_str()));
             }
         }
     }
-    kept
+    retained
 }
 
 /// A key that identifies a tombstone on all nodes. Those of a migration's run share their version.
-fn identity<'a>(database: &'a str, stone: &'a Tombstone) -> impl Hash + Eq + use<'a> {
-    let range = (stone.policy.as_deref(), stone.min_time, stone.max_time);
-    (database, stone.version, stone.floor, range)
+fn tombstone_key<'a>(database: &'a str, tombstone: &'a Tombstone) -> impl Hash + Eq + use<'a> {
+    let range = (
+        tombstone.policy.as_deref(),
+        tombstone.min_time,
+        tombstone.max_time,
+    );
+    (database, tombstone.version, tombstone.floor, range)
 }

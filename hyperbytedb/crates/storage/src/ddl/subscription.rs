@@ -1,13 +1,13 @@
 //! CREATE and DROP SUBSCRIPTION.
 
 use crate::catalog::record::Subscription;
-use crate::ddl::{Order, save};
+use crate::ddl::{ChangeContext, save};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
 pub(crate) fn create_subscription(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     database: &str,
     subscription: &Subscription,
 ) -> Result<()> {
@@ -21,12 +21,12 @@ pub(crate) fn create_subscription(
         return Err(StorageError::SubscriptionExists);
     }
     record.subscriptions.push(subscription.clone());
-    save(state, order, record)
+    save(state, context, record)
 }
 
 pub(crate) fn drop_subscription(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     database: &str,
     policy: &str,
     name: &str,
@@ -34,12 +34,12 @@ pub(crate) fn drop_subscription(
     let _positions = state.positions.lock();
     let mut record = state.schema.read().database(database)?.clone();
     record.policy(Some(policy))?;
-    let before = record.subscriptions.len();
+    let previous_count = record.subscriptions.len();
     record
         .subscriptions
         .retain(|existing| existing.policy != policy || existing.name != name);
-    if record.subscriptions.len() == before {
+    if record.subscriptions.len() == previous_count {
         return Err(StorageError::SubscriptionNotFound);
     }
-    save(state, order, record)
+    save(state, context, record)
 }

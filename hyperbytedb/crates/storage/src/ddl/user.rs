@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::record::{Privilege, User};
-use crate::ddl::Order;
+use crate::ddl::ChangeContext;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 use crate::table::schema::Schema;
 
 pub(crate) fn create_user(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     name: &str,
     hash: String,
     admin: bool,
@@ -25,34 +25,38 @@ pub(crate) fn create_user(
         hash,
         admin,
         privileges: BTreeMap::new(),
-        created: state.version_of(order.version),
+        created: state.assign_version(context.version),
     };
     let mut changes = CatalogTransaction::default();
     changes.user(&user);
-    order.commit(state, changes)?;
+    context.commit(state, changes)?;
     state.schema.write().users.push(user);
     Ok(())
 }
 
-pub(crate) fn drop_user(state: &EngineState, order: &Order<'_>, name: &str) -> Result<()> {
+pub(crate) fn drop_user(
+    state: &EngineState,
+    context: &ChangeContext<'_>,
+    name: &str,
+) -> Result<()> {
     let _positions = state.positions.lock();
     state.schema.read().user(name)?;
     let mut changes = CatalogTransaction::default();
     changes.remove_user(name);
-    order.commit(state, changes)?;
+    context.commit(state, changes)?;
     state.schema.write().users.retain(|user| user.name != name);
     Ok(())
 }
 
 pub(crate) fn set_password(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     name: &str,
     hash: &str,
-    instead_of: Option<&str>,
+    expected_hash: Option<&str>,
 ) -> Result<()> {
-    change_user(state, order, name, |_, user| {
-        if instead_of.is_none_or(|old| old == user.hash) {
+    change_user(state, context, name, |_, user| {
+        if expected_hash.is_none_or(|old| old == user.hash) {
             user.hash = hash.to_string();
         }
         Ok(())
@@ -62,12 +66,12 @@ pub(crate) fn set_password(
 /// Gives a user a privilege on a database, which replaces the previous one, or all privileges.
 pub(crate) fn grant(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     name: &str,
     database: Option<&str>,
     privilege: Privilege,
 ) -> Result<()> {
-    change_user(state, order, name, |schema, user| {
+    change_user(state, context, name, |schema, user| {
         match database {
             None => user.admin = true,
             Some(database) => {
@@ -82,19 +86,19 @@ pub(crate) fn grant(
 /// Revokes a privilege on a database, or all privileges.
 pub(crate) fn revoke(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     name: &str,
     database: Option<&str>,
     privilege: Privilege,
 ) -> Result<()> {
-    change_user(state, order, name, |schema, user| {
+    change_user(state, context, name, |schema, user| {
         match database {
             None => user.admin = false,
             Some(database) => {
                 schema.database(database)?;
-                let held = user.privileges.get(database).copied();
-                let left = held.unwrap_or(Privilege::None).without(privilege);
-                user.privileges.insert(database.to_string(), left);
+                let current = user.privileges.get(database).copied();
+                let remaining = current.unwrap_or(Privilege::None).without(privilege);
+                user.privileges.insert(database.to_string(), remaining);
             }
         }
         Ok(())
@@ -103,7 +107,7 @@ pub(crate) fn revoke(
 
 fn change_user(
     state: &EngineState,
-    order: &Order<'_>,
+    context: &ChangeContext<'_>,
     name: &str,
     change: impl FnOnce(&Schema, &mut User) -> Result<()>,
 ) -> Result<()> {
@@ -116,10 +120,14 @@ fn change_user(
     };
     let mut changes = CatalogTransaction::default();
     changes.user(&user);
-    order.commit(state, changes)?;
+    context.commit(state, changes)?;
     let mut schema = state.schema.write();
-    if let Some(held) = schema.users.iter_mut().find(|held| held.name == name) {
-        *held = user;
+    if let Some(existing) = schema
+        .users
+        .iter_mut()
+        .find(|existing| existing.name == name)
+    {
+        *existing = user;
     }
     Ok(())
 }

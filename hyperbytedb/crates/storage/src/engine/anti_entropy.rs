@@ -7,10 +7,11 @@ use bytes::Bytes;
 use points::calendar::HOUR_NS;
 
 use crate::anti_entropy::{
-    Cell, Compared, DigestQuery, busy_hours, cells, series_digests, visit_points, visit_rows,
+    DigestCell, DigestQuery, TableSnapshot, busy_hours, digest_cells, series_digests, visit_points,
+    visit_rows,
 };
 use crate::catalog::record::TableName;
-use crate::catalog::{CatalogTransaction, Identity};
+use crate::catalog::{CatalogIdentity, CatalogTransaction};
 use crate::clock::Version;
 use crate::digest::Digest;
 use crate::engine::Engine;
@@ -19,42 +20,42 @@ use crate::error::{Result, StorageError};
 use crate::quarantine;
 use crate::state::EngineState;
 use crate::table::Table;
-use crate::wal::{Gap, LogPosition, decode_entry};
-use crate::worker::apart;
+use crate::wal::{WalGap, WalPosition, decode_entry};
+use crate::worker::run_isolated;
 use crate::write::admit::admit_rows;
-use crate::write::pressure::wait_for_capacity;
-use crate::write::validate::Rejected;
+use crate::write::backpressure::wait_for_capacity;
+use crate::write::validate::RejectedPoints;
 
 /// Hours after the cutoff that are not compared for measurements with limited retention, since nodes remove expired
 /// points at different times.
-const EXPIRING: i64 = 2;
+const EXPIRY_MARGIN_HOURS: i64 = 2;
 
 /// A measurement for comparison with other nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ComparedTable {
+pub struct AntiEntropyTable {
     /// The stored name, by which nodes ask each other for digests and rows.
     pub name: TableName,
     /// The first hour that is compared; all earlier ones are about to expire.
     pub from_hour: i64,
     /// Hours with points that are in no file yet; `None` if there are very many.
-    pub busy: Option<Vec<i64>>,
+    pub busy_hours: Option<Vec<i64>>,
 }
 
 impl Engine {
     /// All measurements that have files, or points in memory.
     #[must_use]
-    pub fn compared_tables(&self) -> Vec<ComparedTable> {
+    pub fn anti_entropy_tables(&self) -> Vec<AntiEntropyTable> {
         let tables = self.state.tables();
         let with_points = tables.iter().filter(|table| {
             let inner = table.read();
             !inner.files.is_empty() || inner.unflushed_bytes() > 0
         });
-        let compared = with_points.map(|table| ComparedTable {
-            from_hour: from_hour(&self.state, &table.stored),
-            busy: busy_hours(table),
-            name: table.stored.clone(),
+        let summaries = with_points.map(|table| AntiEntropyTable {
+            from_hour: first_compared_hour(&self.state, &table.stored_name),
+            busy_hours: busy_hours(table),
+            name: table.stored_name.clone(),
         });
-        compared.collect()
+        summaries.collect()
     }
 
     /// The digests of a measurement by time range; ranges without values are left out. Reads files that
@@ -62,9 +63,9 @@ impl Engine {
     ///
     /// # Errors
     /// When a file is missing or corrupt.
-    pub fn digests(&self, name: &TableName, query: &DigestQuery) -> Result<Vec<Cell>> {
-        self.compare(name, |compared| {
-            cells(compared, &self.state.inventory.digests, query)
+    pub fn digests(&self, name: &TableName, query: &DigestQuery) -> Result<Vec<DigestCell>> {
+        self.with_table_snapshot(name, |snapshot| {
+            digest_cells(snapshot, &self.state.inventory.digests, query)
         })
     }
 
@@ -77,11 +78,11 @@ impl Engine {
         name: &TableName,
         hours: (i64, i64),
     ) -> Result<BTreeMap<u64, Digest>> {
-        self.compare(name, |compared| series_digests(compared, hours))
+        self.with_table_snapshot(name, |snapshot| series_digests(snapshot, hours))
     }
 
-    /// Passes rows of some hours (both ends included) to `hand_on` until it returns false, in the form for
-    /// [`Engine::merge_rows`] of another node. Selects the series with the given hashes, or all if there are none.
+    /// Passes rows of some hours (both ends included) to `visit` until it returns false, in the form for
+    /// [`Engine::write_repair_rows`] of another node. Selects the series with the given hashes, or all if there are none.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
@@ -90,15 +91,15 @@ impl Engine {
         name: &TableName,
         hours: (i64, i64),
         series: &HashSet<u64>,
-        hand_on: &mut (dyn FnMut(Bytes) -> bool + Send),
+        visit: &mut (dyn FnMut(Bytes) -> bool + Send),
     ) -> Result<()> {
-        self.compare(name, |compared| {
-            visit_rows(compared, name, hours, series, hand_on)
+        self.with_table_snapshot(name, |snapshot| {
+            visit_rows(snapshot, name, hours, series, visit)
         })
     }
 
     /// Passes the points of a measurement in files within a range of time (nanoseconds, both ends included) to
-    /// `hand_on` until it returns false, sorted by tags, then by time. Expired points are left out.
+    /// `visit` until it returns false, sorted by tags, then by time. Expired points are left out.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
@@ -106,35 +107,35 @@ impl Engine {
         &self,
         table: &Table,
         time: (i64, i64),
-        hand_on: &mut dyn FnMut(points::Table) -> bool,
+        visit: &mut dyn FnMut(points::Table) -> bool,
     ) -> Result<()> {
-        let Some(policy) = self.state.policy_of(&table.stored) else {
+        let Some(policy) = self.state.policy_for(&table.stored_name) else {
             return Ok(());
         };
         let cutoff = policy.cutoff(self.state.clock.now_ns());
-        let compared = Compared::new(table, &self.state);
+        let snapshot = TableSnapshot::new(table, &self.state);
         visit_points(
-            &compared,
+            &snapshot,
             &table.name(),
             (time.0.max(cutoff), time.1),
-            hand_on,
+            visit,
         )
     }
 
-    fn compare<T: Send + Default>(
+    fn with_table_snapshot<T: Send + Default>(
         &self,
         name: &TableName,
-        look: impl FnOnce(&Compared<'_>) -> Result<T> + Send,
+        read: impl FnOnce(&TableSnapshot<'_>) -> Result<T> + Send,
     ) -> Result<T> {
         let table = self.state.schema.read().stored_table(name).cloned();
         let Some(table) = table else {
             return Ok(T::default());
         };
-        let compared = Compared::new(&table, &self.state);
-        match apart("compare", true, || look(&compared)) {
-            Ok(Ok(looked)) => looked.or_else(|error| {
-                if self.state.replication.feed.is_some() {
-                    quarantine::put_aside_named(&self.state, &table, &error)?;
+        let snapshot = TableSnapshot::new(&table, &self.state);
+        match run_isolated("compare", true, || read(&snapshot)) {
+            Ok(Ok(result)) => result.or_else(|error| {
+                if self.state.replication.source.is_some() {
+                    quarantine::quarantine_failed_file(&self.state, &table, &error)?;
                 }
                 Err(error)
             }),
@@ -155,36 +156,43 @@ impl Engine {
     ///
     /// # Errors
     /// When an entry is corrupt, memory or a disk is full, or the WAL cannot be written. Nothing is stored then.
-    pub async fn merge_rows(&self, entries: Vec<Bytes>) -> Result<usize> {
+    pub async fn write_repair_rows(&self, entries: Vec<Bytes>) -> Result<usize> {
         wait_for_capacity(&self.state).await?;
         let mut pending = Vec::with_capacity(entries.len());
         for bytes in entries {
-            let entry = decode_entry(&bytes).map_err(|message| StorageError::DamagedEntry {
-                node: 0,
-                position: 0,
-                message,
-            })?;
+            let entry =
+                decode_entry(&bytes).map_err(|message| StorageError::CorruptReplicatedEntry {
+                    node: 0,
+                    position: 0,
+                    message,
+                })?;
             pending.extend(admit_rows(&self.state, bytes.to_vec(), entry));
         }
         if pending.is_empty() {
             return Ok(0);
         }
-        let report = self.commit(pending, Rejected::default(), true).await?;
+        let report = self
+            .commit(pending, RejectedPoints::default(), true)
+            .await?;
         Ok(report.rows)
     }
 
     /// The last entry of this node's own WAL, and a version above all existing ones and below all later ones.
     #[must_use]
-    pub fn written(&self) -> (u64, Version) {
+    pub fn write_position(&self) -> (u64, Version) {
         let positions = self.state.positions.lock();
         (positions.visible, self.state.clock.next())
     }
 
     /// Closes the gaps of a WAL after the missing points have arrived in another way. A crash before the next flush
     /// opens them again.
-    pub fn close_gaps(&self, log: LogPosition) {
+    pub fn close_gaps(&self, position: WalPosition) {
         let _positions = self.state.positions.lock();
-        self.state.replication.watermarks.lock().close_gaps(log);
+        self.state
+            .replication
+            .watermarks
+            .lock()
+            .close_gaps(position);
     }
 
     /// Returns true if this node started empty in a cluster that had data, and is not complete yet. A node that only
@@ -202,7 +210,7 @@ impl Engine {
         let mut changes = CatalogTransaction::default();
         changes.syncing(is_syncing);
         // The cluster existed before this node joined it.
-        changes.new_here(false);
+        changes.set_new(false);
         self.state.catalog.commit(changes)?;
         self.state
             .replication
@@ -216,22 +224,22 @@ impl Engine {
     ///
     /// # Errors
     /// When the catalog or the WAL cannot be written; call it again then.
-    pub fn renew(&self) -> Result<()> {
+    pub fn reset_identity(&self) -> Result<()> {
         let _positions = self.state.positions.lock();
         // This comes first: once the ids are new, nothing else shows that data is missing.
         self.set_syncing(true)?;
-        let identity = Identity {
+        let identity = CatalogIdentity {
             db_id: random_id(),
-            log_id: random_id(),
+            wal_id: random_id(),
         };
-        self.state.wal.set_id(identity.log_id)?;
+        self.state.wal.set_id(identity.wal_id)?;
         let mut changes = CatalogTransaction::default();
         changes.identity(&identity);
         self.state.catalog.commit(changes)?;
         *self.state.identity.write() = identity;
-        if let Some(feed) = &self.state.replication.feed {
+        if let Some(stream) = &self.state.replication.source {
             // No other node has entries of a WAL with the new id.
-            feed.acknowledged.store(0, Ordering::Release);
+            stream.acknowledged.store(0, Ordering::Release);
         }
         Ok(())
     }
@@ -241,7 +249,7 @@ impl Engine {
     pub fn newest_version(&self, database: &str, measurement: Option<&str>) -> Version {
         let schema = self.state.schema.read();
         let tables = match measurement {
-            Some(measurement) => schema.tables_of(database, measurement),
+            Some(measurement) => schema.measurement_tables(database, measurement),
             None => schema.tables(Some(database)),
         };
         drop(schema);
@@ -251,35 +259,35 @@ impl Engine {
 
     /// Milliseconds that the wall clock is ahead of cluster time, if the difference exceeds the bound.
     #[must_use]
-    pub fn wrong_by_ms(&self) -> Option<i64> {
-        self.state.clock.wrong_by_ms()
+    pub fn excess_clock_skew_ms(&self) -> Option<i64> {
+        self.state.clock.excess_skew_ms()
     }
 
     /// The entries of other nodes' WALs that are lost for good.
     #[must_use]
-    pub fn gaps(&self) -> Vec<(LogPosition, Gap)> {
+    pub fn gaps(&self) -> Vec<(WalPosition, WalGap)> {
         let watermarks = self.watermarks();
-        let gaps = watermarks.iter().flat_map(|held| {
-            let at = |gap: &Gap| LogPosition {
-                node: held.node,
-                log: held.log,
+        let gaps = watermarks.iter().flat_map(|entry| {
+            let gap_end = |gap: &WalGap| WalPosition {
+                node: entry.node,
+                wal_id: entry.wal_id,
                 position: gap.through,
             };
-            let gaps = held.watermark.gaps.iter();
-            gaps.map(move |gap| (at(gap), *gap))
+            let gaps = entry.watermark.gaps.iter();
+            gaps.map(move |gap| (gap_end(gap), *gap))
         });
         gaps.collect()
     }
 }
 
 /// The first hour of a measurement that is compared with other nodes.
-fn from_hour(state: &EngineState, name: &TableName) -> i64 {
-    let policy = state.policy_of(name);
+fn first_compared_hour(state: &EngineState, name: &TableName) -> i64 {
+    let policy = state.policy_for(name);
     match policy.filter(|policy| policy.duration_ns > 0) {
         None => i64::MIN / HOUR_NS,
         Some(policy) => {
             let cutoff = policy.cutoff(state.clock.now_ns());
-            cutoff.div_euclid(HOUR_NS) + EXPIRING
+            cutoff.div_euclid(HOUR_NS) + EXPIRY_MARGIN_HOURS
         }
     }
 }

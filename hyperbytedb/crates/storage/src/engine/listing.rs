@@ -25,11 +25,11 @@ pub struct FileList {
 
 /// A day (UTC) on which a measurement may have points in files.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Day {
+pub struct DayFingerprint {
     /// Its first nanosecond since 1970.
     pub start: i64,
     /// Identifies the sources of the day's points: while it stays the same, so do the points.
-    pub state: String,
+    pub fingerprint: String,
 }
 
 impl Engine {
@@ -58,10 +58,10 @@ impl Engine {
             return Ok(FileList::default());
         };
         let inner = table.read();
-        let meets = |file: &&Arc<FileHandle>| file.min_time <= time.1 && file.max_time >= time.0;
-        let mut files: Vec<&Arc<FileHandle>> = inner.files.iter().filter(meets).collect();
+        let overlaps = |file: &&Arc<FileHandle>| file.min_time <= time.1 && file.max_time >= time.0;
+        let mut files: Vec<&Arc<FileHandle>> = inner.files.iter().filter(overlaps).collect();
         files.sort_by_key(|file| (file.min_time, file.id));
-        let exact_until = inexact_from(&inner, &files).filter(|from| *from <= time.1);
+        let exact_until = first_inexact_time(&inner, &files).filter(|from| *from <= time.1);
         let cutoff = policy.cutoff(self.now_ns());
         Ok(FileList {
             files: files
@@ -76,22 +76,22 @@ impl Engine {
     /// The days within a range of time (nanoseconds, both ends included) on which files may have points of a
     /// measurement, in order. Days that have expired completely are left out.
     #[must_use]
-    pub fn days(&self, name: &TableName, time: (i64, i64)) -> Vec<Day> {
+    pub fn day_fingerprints(&self, name: &TableName, time: (i64, i64)) -> Vec<DayFingerprint> {
         let table = self.state.schema.read().table(name).cloned();
         let policy = table
             .as_ref()
-            .and_then(|table| self.state.policy_of(&table.stored));
+            .and_then(|table| self.state.policy_for(&table.stored_name));
         let (Some(table), Some(policy)) = (table, policy) else {
             return Vec::new();
         };
         let from = time.0.max(policy.cutoff(self.now_ns()));
         let inner = table.read();
         let mut days: BTreeMap<i64, String> = BTreeMap::new();
-        let mut note = |(first, last): (i64, i64), what: &str| {
+        let mut append = |(first, last): (i64, i64), text: &str| {
             let (first, last) = (first.max(from), last.min(time.1));
             if first <= last {
                 for day in first.div_euclid(DAY_NS)..=last.div_euclid(DAY_NS) {
-                    days.entry(day).or_default().push_str(what);
+                    days.entry(day).or_default().push_str(text);
                 }
             }
         };
@@ -99,33 +99,33 @@ impl Engine {
         files.sort_by_key(|file| file.id);
         for file in files {
             // Another database may have different files with the same numbers.
-            let mut what = format!("{}-{} ", file.id, file.max_version);
+            let mut file_key = format!("{}-{} ", file.id, file.max_version);
             for column in file
                 .columns
                 .iter()
-                .filter(|own| inner.read_type(own) != own.field_type)
+                .filter(|column| inner.read_type(column) != column.field_type)
             {
-                what += &format!("{}::{} ", column.name, inner.read_type(column));
+                file_key += &format!("{}::{} ", column.name, inner.read_type(column));
             }
             let times = file.times().into_iter();
-            times.for_each(|time| note(time, &what));
-            for stone in inner
+            times.for_each(|time| append(time, &file_key));
+            for resolved in inner
                 .tombstones
                 .iter()
-                .filter(|own| own.concerns_file(file))
+                .filter(|resolved| resolved.applies_to_file(file))
             {
-                let deleted = &stone.stone.tombstone;
-                let within = |(first, last): (i64, i64)| {
+                let deleted = &resolved.definition.tombstone;
+                let clamp = |(first, last): (i64, i64)| {
                     (first.max(deleted.min_time), last.min(deleted.max_time))
                 };
-                let what = format!("!{} ", deleted.version);
-                let times = file.times().into_iter().map(within);
-                times.for_each(|time| note(time, &what));
+                let tombstone_key = format!("!{} ", deleted.version);
+                let times = file.times().into_iter().map(clamp);
+                times.for_each(|time| append(time, &tombstone_key));
             }
         }
-        let days = days.into_iter().map(|(day, state)| Day {
+        let days = days.into_iter().map(|(day, fingerprint)| DayFingerprint {
             start: day.saturating_mul(DAY_NS),
-            state,
+            fingerprint,
         });
         days.collect()
     }
@@ -133,18 +133,18 @@ impl Engine {
 
 /// The first time from which on the files, sorted by their first points, are not exact: other points are in memory, two
 /// files may contain the same point, or a file still contains a deleted one.
-fn inexact_from(inner: &TableInner, files: &[&Arc<FileHandle>]) -> Option<i64> {
+fn first_inexact_time(inner: &TableInner, files: &[&Arc<FileHandle>]) -> Option<i64> {
     let runs = inner.memtable.runs().iter().chain(&inner.frozen);
     let in_memory = runs.map(|run| run.min_time).min();
     let overlaps = |pair: &&[&Arc<FileHandle>]| pair[1].min_time <= pair[0].max_time;
     // The first overlap: before it, each file ends before the next one begins.
-    let twice = files.windows(2).find(overlaps).map(|pair| pair[1].min_time);
+    let first_overlap = files.windows(2).find(overlaps).map(|pair| pair[1].min_time);
     let deleted = files.iter().flat_map(|file| {
-        let stones = inner.tombstones.iter();
-        let met = stones.filter(|stone| stone.concerns_file(file));
-        met.map(|stone| stone.stone.tombstone.min_time.max(file.min_time))
+        let tombstones = inner.tombstones.iter();
+        let applicable = tombstones.filter(|resolved| resolved.applies_to_file(file));
+        applicable.map(|resolved| resolved.definition.tombstone.min_time.max(file.min_time))
     });
-    [in_memory, twice, deleted.min()]
+    [in_memory, first_overlap, deleted.min()]
         .into_iter()
         .flatten()
         .min()

@@ -14,33 +14,33 @@ impl Engine {
     ///
     /// # Errors
     /// When a file cannot be removed.
-    pub fn keep_local(
+    pub fn evict_local_files(
         &self,
         bytes_max: u64,
-        is_elsewhere: &dyn Fn(&FileEntry) -> bool,
+        is_mirrored: &dyn Fn(&FileEntry) -> bool,
     ) -> Result<u64> {
         let data = &self.state.data;
-        let mut here: Vec<(Arc<Table>, Arc<FileHandle>)> = Vec::new();
+        let mut local_files: Vec<(Arc<Table>, Arc<FileHandle>)> = Vec::new();
         for table in self.state.tables() {
             let files = table.read().files.clone().into_iter();
-            let both = files.filter(|file| !data.is_away(file) && is_elsewhere(file));
-            here.extend(both.map(|file| (table.clone(), file)));
+            let evictable = files.filter(|file| !data.is_evicted(file) && is_mirrored(file));
+            local_files.extend(evictable.map(|file| (table.clone(), file)));
         }
-        here.sort_by_key(|(_, file)| (file.max_time, file.id));
-        let mut bytes: u64 = here.iter().map(|(_, file)| file.bytes).sum();
-        for (table, file) in here {
+        local_files.sort_by_key(|(_, file)| (file.max_time, file.id));
+        let mut bytes: u64 = local_files.iter().map(|(_, file)| file.bytes).sum();
+        for (table, file) in local_files {
             if bytes <= bytes_max {
                 break;
             }
             // One reference belongs to the table and one is `file`; any other holder may still open it by its name.
-            let is_free = || Arc::strong_count(&file) == 2;
-            if !is_free() {
+            let is_unused = || Arc::strong_count(&file) == 2;
+            if !is_unused() {
                 continue;
             }
-            data.store().mark_away(&[&file.path])?;
+            data.store().write_eviction_markers(&[&file.path])?;
             let inner = table.write();
-            if is_free() && inner.files.iter().any(|own| own.id == file.id) {
-                data.send_away(&file)?;
+            if is_unused() && inner.files.iter().any(|other| other.id == file.id) {
+                data.evict(&file)?;
                 bytes -= file.bytes;
             }
         }

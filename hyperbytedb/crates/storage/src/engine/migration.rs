@@ -8,14 +8,19 @@ use crate::catalog::CatalogTransaction;
 use crate::clock::Version;
 use crate::engine::Engine;
 use crate::error::Result;
-use crate::migration::{self, Comparison, Finding, OriginDigests, Scope, VerifiedRange};
+use crate::migration::{
+    self, BatchComparison, FieldFinding, OriginDigests, VerifiedRange, VerifyScope,
+};
 
 impl Engine {
     /// The digests of the values in a scope, by measurement.
     ///
     /// # Errors
     /// When the policy does not exist, or a file is missing or corrupt.
-    pub fn migration_digests(&self, scope: &Scope) -> Result<BTreeMap<String, OriginDigests>> {
+    pub fn migration_digests(
+        &self,
+        scope: &VerifyScope,
+    ) -> Result<BTreeMap<String, OriginDigests>> {
         migration::digests(&self.state, scope)
     }
 
@@ -23,7 +28,7 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Engine::migration_digests`].
-    pub fn compare_migrated(&self, scope: &Scope, batch: &Batch) -> Result<Comparison> {
+    pub fn compare_migrated(&self, scope: &VerifyScope, batch: &Batch) -> Result<BatchComparison> {
         migration::compare(&self.state, scope, batch)
     }
 
@@ -33,10 +38,10 @@ impl Engine {
     /// As [`Engine::migration_digests`].
     pub fn migrated_surplus(
         &self,
-        scope: &Scope,
+        scope: &VerifyScope,
         measurement: &str,
         matched: HashMap<u64, u64>,
-    ) -> Result<Vec<Finding>> {
+    ) -> Result<Vec<FieldFinding>> {
         migration::surplus(&self.state, scope, measurement, matched)
     }
 
@@ -44,7 +49,7 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Engine::migration_digests`].
-    pub fn has_later_copies(&self, scope: &Scope) -> Result<bool> {
+    pub fn has_later_copies(&self, scope: &VerifyScope) -> Result<bool> {
         migration::has_later_copies(&self.state, scope)
     }
 
@@ -81,16 +86,20 @@ impl Engine {
             return Ok(None);
         };
         let schema = self.state.schema.read();
-        let stones = schema.tombstones(schema.database(names.0)?.stored_name());
-        let is_replaced = stones.iter().map(|stone| &stone.tombstone).any(|stone| {
-            stone.is_replacement()
-                && stone.hides_version(range.run)
-                && stone.policy.as_deref() == Some(names.1)
-                && stone.min_time <= time.1
-                && stone.max_time >= time.0
-        });
+        let tombstones = schema.tombstones(schema.database(names.0)?.stored_name());
+        let is_replaced =
+            tombstones
+                .iter()
+                .map(|tombstone| &tombstone.tombstone)
+                .any(|tombstone| {
+                    tombstone.is_replacement()
+                        && tombstone.hides_version(range.run)
+                        && tombstone.policy.as_deref() == Some(names.1)
+                        && tombstone.min_time <= time.1
+                        && tombstone.max_time >= time.0
+                });
         drop(schema);
-        let scope = Scope {
+        let scope = VerifyScope {
             database: names.0.to_string(),
             policy: names.1.to_string(),
             time,

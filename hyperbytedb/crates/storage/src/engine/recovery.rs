@@ -7,35 +7,35 @@ use std::sync::atomic::Ordering;
 
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::{TableName, Tombstone};
-use crate::catalog::{CatalogTransaction, Identity, TableRecord, Visit};
+use crate::catalog::{CatalogIdentity, CatalogTransaction, CatalogVisitor, TableRecord};
 use crate::clock::Version;
 use crate::ddl::field::free_all_fields;
-use crate::ddl::forget::forget_deleted_series;
-use crate::engine::damaged_log::{self, MissingEntries, Place};
+use crate::ddl::index_cleanup::remove_deleted_series;
+use crate::engine::corrupt_wal::{self, EntryPosition, MissingEntries};
 use crate::error::{Result, StorageError};
-use crate::files::{AWAY, FileHandle, Purge, PurgeQueue};
+use crate::files::{EVICTED_SUFFIX, FileHandle, PurgeMessage, PurgeQueue};
 use crate::flush::merger::merge_table;
 use crate::memtable::run::SortedRun;
 use crate::orphans;
 use crate::quarantine;
 use crate::rows::Versions;
-use crate::rows::merge::Hide;
+use crate::rows::merge::TombstoneFilter;
 use crate::state::EngineState;
 use crate::table::schema::Schema;
 use crate::table::tombstone::DatabaseTombstone;
-use crate::wal::{Entry, Ring};
-use crate::write::admit::created;
+use crate::wal::{EntryRing, WalEntry};
+use crate::write::admit::policy_creation_version;
 use crate::write::prepare::{prepare, prepare_rows};
 
 /// Reads the catalog, replays the WAL entries that are not in files yet, and removes orphaned files.
 pub(crate) fn recover(state: &EngineState) -> Result<()> {
     let position = state.catalog.position()?;
-    refuse_lost_catalog(state)?;
-    let known_log = identify(state)?;
+    check_catalog_not_lost(state)?;
+    let is_matching_wal = load_or_create_identity(state)?;
     let (applied, results) = state.catalog.applied()?;
     state.clock.observe(applied.version);
     state.applied.set(applied, results);
-    state.applied.announce();
+    state.applied.notify_waiters();
     *state.replication.watermarks.lock() = state.catalog.watermarks()?;
     let is_syncing = state.catalog.is_syncing()?;
     state
@@ -47,12 +47,12 @@ pub(crate) fn recover(state: &EngineState) -> Result<()> {
         .inventory
         .last_id
         .store(position.file_id, Ordering::Relaxed);
-    let mut load = Load {
+    let mut loader = CatalogLoader {
         schema: Schema::default(),
-        newest: Version::ZERO,
-        newest_in_files: Version::ZERO,
-        highest_file: 0,
-        highest_seq: 0,
+        max_version: Version::ZERO,
+        max_file_version: Version::ZERO,
+        max_file_id: 0,
+        max_tombstone_seq: 0,
         garbage: HashSet::new(),
         purge: state.inventory.purge.clone(),
     };
@@ -60,62 +60,63 @@ pub(crate) fn recover(state: &EngineState) -> Result<()> {
         let policies = database.policies.iter().map(|policy| policy.created);
         let queries = database.continuous_queries.iter();
         let created = policies.chain(queries.map(|query| query.created));
-        load.newest = created.fold(load.newest.max(database.created), Version::max);
-        load.schema
+        loader.max_version = created.fold(loader.max_version.max(database.created), Version::max);
+        loader
+            .schema
             .databases
             .insert(database.name.clone(), database);
     }
-    load.schema.users = state.catalog.users()?;
-    load.schema.migration = state.catalog.migration()?;
-    if let Some(migration) = &load.schema.migration {
-        load.newest = load
-            .newest
+    loader.schema.users = state.catalog.users()?;
+    loader.schema.migration = state.catalog.migration()?;
+    if let Some(migration) = &loader.schema.migration {
+        loader.max_version = loader
+            .max_version
             .max(migration.closed.unwrap_or(migration.opened));
     }
     for run in state.catalog.last_runs()? {
-        let of = (run.database, run.name);
-        load.schema.last_runs.insert(of, run.at_ns);
+        let key = (run.database, run.name);
+        loader.schema.last_runs.insert(key, run.at_ns);
     }
-    load.schema.forget_last_runs();
-    for user in &load.schema.users {
-        load.newest = load.newest.max(user.created);
+    loader.schema.forget_last_runs();
+    for user in &loader.schema.users {
+        loader.max_version = loader.max_version.max(user.created);
     }
-    state.catalog.visit(&mut load)?;
-    if !load.garbage.is_empty() {
+    state.catalog.visit(&mut loader)?;
+    if !loader.garbage.is_empty() {
         // The garbage files may have held the last points of some series.
-        for table in load.schema.tables(None) {
-            table.note_lost_rows();
+        for table in loader.schema.tables(None) {
+            table.mark_rows_expired();
         }
     }
-    state.clock.observe(load.newest);
-    state.observe_foreign(load.newest_in_files);
+    state.clock.observe(loader.max_version);
+    state.observe_remote_version(loader.max_file_version);
     state
         .inventory
         .last_id
-        .fetch_max(load.highest_file, Ordering::Relaxed);
+        .fetch_max(loader.max_file_id, Ordering::Relaxed);
     state
         .inventory
         .last_tombstone
-        .store(load.highest_seq, Ordering::Relaxed);
-    *state.schema.write() = load.schema;
-    replay(state, position.flushed, known_log)?;
+        .store(loader.max_tombstone_seq, Ordering::Relaxed);
+    *state.schema.write() = loader.schema;
+    replay(state, position.flushed, is_matching_wal)?;
     state.resume_clock()?;
     quarantine::check_lengths(state)?;
-    settle_deletes(state);
-    orphans::sweep(state, &load.garbage)
+    clean_up_deletes(state);
+    orphans::sweep(state, &loader.garbage)
 }
 
 /// Fails when the catalog is new although there are points already: otherwise all data files would be removed as
 /// orphaned, and the WAL would drop its entries. A restored catalog has databases before it has an id.
-fn refuse_lost_catalog(state: &EngineState) -> Result<()> {
+fn check_catalog_not_lost(state: &EngineState) -> Result<()> {
     if state.catalog.identity()?.is_some() || !state.catalog.databases()?.is_empty() {
         return Ok(());
     }
     let is_data = |path: &String| {
-        let file = path.strip_suffix(AWAY).unwrap_or(path);
+        let file = path.strip_suffix(EVICTED_SUFFIX).unwrap_or(path);
         file.ends_with(".parquet")
     };
-    let holds = if state.data.store().list()?.iter().any(is_data) {
+    let data_path = if state.data.store().list()?.iter().any(is_data) {
         &state.config.data_dir
     } else if state.wal.last().is_some() {
         &state.config.wal_dir
@@ -123,50 +124,53 @@ fn refuse_lost_catalog(state: &EngineState) -> Result<()> {
         return Ok(());
     };
     Err(StorageError::LostCatalog {
-        meta: state.config.meta_dir.clone(),
-        holds: holds.clone(),
+        meta_dir: state.config.meta_dir.clone(),
+        data_path: data_path.clone(),
     })
 }
 
 /// Removes series from the index whose points are all deleted, but which a crash left there. If a file cannot be read,
 /// the deletes of its table stay pending until the file is gone.
-fn settle_deletes(state: &EngineState) {
+fn clean_up_deletes(state: &EngineState) {
     let tables = state.tables();
-    let mut unread: Vec<&TableName> = Vec::new();
-    for table in tables.iter().filter(|table| table.read().tombstones.any()) {
+    let mut unreadable: Vec<&TableName> = Vec::new();
+    for table in tables
+        .iter()
+        .filter(|table| table.read().tombstones.may_hide())
+    {
         let freed = free_all_fields(state, table);
-        if let Err(error) = freed.and_then(|()| forget_deleted_series(state, table)) {
+        if let Err(error) = freed.and_then(|()| remove_deleted_series(state, table)) {
             tracing::error!(%error, "cannot remove series without points after a delete; they are still listed");
-            unread.push(&table.stored);
+            unreadable.push(&table.stored_name);
         }
     }
     let schema = state.schema.read();
     for database in schema.stored_names() {
-        for stone in schema.tombstones(database) {
-            let mut unread = unread.iter().filter(|name| name.database == *database);
-            match unread.any(|name| stone.concerns_table(name)) {
-                true => stone.hold_up(),
-                false => stone.settle(),
+        for tombstone in schema.tombstones(database) {
+            let mut unreadable = unreadable.iter().filter(|name| name.database == *database);
+            match unreadable.any(|name| tombstone.applies_to_table(name)) {
+                true => tombstone.mark_cleanup_blocked(),
+                false => tombstone.mark_index_cleaned(),
             }
         }
     }
 }
 
-struct Load {
+struct CatalogLoader {
     schema: Schema,
-    newest: Version,
+    max_version: Version,
     /// The version may come from another node.
-    newest_in_files: Version,
-    highest_file: u64,
-    highest_seq: u64,
+    max_file_version: Version,
+    max_file_id: u64,
+    max_tombstone_seq: u64,
     /// Files that the purger removes as soon as it starts.
     garbage: HashSet<String>,
     purge: PurgeQueue,
 }
 
-impl Visit for Load {
+impl CatalogVisitor for CatalogLoader {
     fn table(&mut self, table: TableName, record: TableRecord) -> Result<()> {
-        let table = self.schema.table_or_new(&table);
+        let table = self.schema.get_or_create_table(&table);
         let mut inner = table.write();
         for column in record.columns {
             inner.restore_column(column);
@@ -175,36 +179,36 @@ impl Visit for Load {
     }
 
     fn series(&mut self, table: TableName, key: &[u8]) -> Result<()> {
-        let table = self.schema.table_or_new(&table);
+        let table = self.schema.get_or_create_table(&table);
         let mut inner = table.write();
         inner.series.insert(key);
-        inner.series.persisted = inner.series.ids_given();
+        inner.series.persisted = inner.series.issued_ids();
         Ok(())
     }
 
     fn file(&mut self, table: TableName, file: FileEntry) -> Result<()> {
-        self.newest_in_files = self.newest_in_files.max(file.max_version);
-        self.highest_file = self.highest_file.max(file.id);
+        self.max_file_version = self.max_file_version.max(file.max_version);
+        self.max_file_id = self.max_file_id.max(file.id);
         // Forgotten tombstones had numbers, too.
-        self.highest_seq = self.highest_seq.max(file.clean_seq);
-        let table = self.schema.table_or_new(&table);
+        self.max_tombstone_seq = self.max_tombstone_seq.max(file.clean_seq);
+        let table = self.schema.get_or_create_table(&table);
         let handle = FileHandle::new(file, self.purge.clone());
         table.write().files.push(Arc::new(handle));
         Ok(())
     }
 
     fn tombstone(&mut self, database: &str, tombstone: Tombstone) -> Result<()> {
-        self.newest = self.newest.max(tombstone.version);
-        self.highest_seq = self.highest_seq.max(tombstone.seq);
-        let stone = Arc::new(DatabaseTombstone::new(tombstone)?);
-        self.schema.push_tombstone(database, &stone);
+        self.max_version = self.max_version.max(tombstone.version);
+        self.max_tombstone_seq = self.max_tombstone_seq.max(tombstone.seq);
+        let tombstone = Arc::new(DatabaseTombstone::new(tombstone)?);
+        self.schema.push_tombstone(database, &tombstone);
         Ok(())
     }
 
     fn garbage(&mut self, file: FileEntry) -> Result<()> {
-        self.highest_file = self.highest_file.max(file.id);
+        self.max_file_id = self.max_file_id.max(file.id);
         self.garbage.insert(file.path.clone());
-        let _stopped = self.purge.send(Purge::File(Box::new(file)));
+        let _stopped = self.purge.send(PurgeMessage::File(Box::new(file)));
         Ok(())
     }
 }
@@ -212,37 +216,37 @@ impl Visit for Load {
 /// Reads the ids of the catalog and the WAL, and creates missing ones. Returns false if the WAL does not belong to the
 /// catalog: the catalog was replaced or created anew then, and the WAL's information on other nodes does not apply to
 /// it.
-fn identify(state: &EngineState) -> Result<bool> {
-    let held = state.catalog.identity()?;
-    let log = state.wal.id()?;
+fn load_or_create_identity(state: &EngineState) -> Result<bool> {
+    let stored = state.catalog.identity()?;
+    let stored_wal_id = state.wal.id()?;
     let is_empty = state.wal.last().is_none();
-    let identity = match (held, log) {
-        (Some(held), Some(log)) if held.log_id == log => held,
-        (held, _) => {
-            if held.is_some() {
+    let identity = match (stored, stored_wal_id) {
+        (Some(stored), Some(stored_wal_id)) if stored.wal_id == stored_wal_id => stored,
+        (stored, _) => {
+            if stored.is_some() {
                 tracing::warn!(
                     "the WAL in storage.wal_dir does not belong to the catalog: points that were not in a file \
                      yet are lost, unless other nodes have them"
                 );
             }
             // A catalog that lost its WAL keeps its id; with the WAL of another catalog it gets a new one.
-            let db_id = held
+            let db_id = stored
                 .filter(|_| is_empty)
-                .map_or_else(random_id, |held| held.db_id);
-            let log_id = random_id();
-            state.wal.set_id(log_id)?;
-            let identity = Identity { db_id, log_id };
+                .map_or_else(random_id, |stored| stored.db_id);
+            let wal_id = random_id();
+            state.wal.set_id(wal_id)?;
+            let identity = CatalogIdentity { db_id, wal_id };
             let mut changes = CatalogTransaction::default();
             changes.identity(&identity);
-            let is_new = held.is_none() && is_empty && state.catalog.databases()?.is_empty();
-            changes.new_here(is_new);
+            let is_new = stored.is_none() && is_empty && state.catalog.databases()?.is_empty();
+            changes.set_new(is_new);
             state.catalog.commit(changes)?;
             identity
         }
     };
-    let known_log = held.map(|held| held.log_id) == log || is_empty;
+    let is_matching_wal = stored.map(|stored| stored.wal_id) == stored_wal_id || is_empty;
     *state.identity.write() = identity;
-    Ok(known_log)
+    Ok(is_matching_wal)
 }
 
 /// A random, unique id.
@@ -258,17 +262,17 @@ pub(super) fn random_id() -> u64 {
 }
 
 /// Replays the WAL from the flushed position on.
-fn replay(state: &EngineState, flushed: u64, known_log: bool) -> Result<()> {
+fn replay(state: &EngineState, flushed: u64, is_matching_wal: bool) -> Result<()> {
     let mut last = flushed;
-    let mut own = 0;
+    let mut last_local = 0;
     let mut entries = 0_u64;
     let mut missing = MissingEntries::default();
     // Without any earlier entry, the first one may have any number.
-    let is_kept = state
+    let has_earlier_entry = state
         .wal
-        .first_kept()?
+        .first_retained()?
         .is_some_and(|first| first <= flushed);
-    let mut before = is_kept.then_some(Place {
+    let mut previous = has_earlier_entry.then_some(EntryPosition {
         sequence: flushed,
         millis: 0,
     });
@@ -276,16 +280,16 @@ fn replay(state: &EngineState, flushed: u64, known_log: bool) -> Result<()> {
         last = sequence;
         entries += 1;
         let header = entry.header;
-        let place = Place {
+        let current = EntryPosition {
             sequence,
             millis: header.stamp.version.millis(),
         };
-        if let Some(before) = before.replace(place) {
-            missing.follow(before, place);
+        if let Some(previous) = previous.replace(current) {
+            missing.record_step(previous, current);
         }
         if !header.replicated {
-            own = sequence;
-        } else if known_log {
+            last_local = sequence;
+        } else if is_matching_wal {
             state
                 .replication
                 .watermarks
@@ -293,39 +297,39 @@ fn replay(state: &EngineState, flushed: u64, known_log: bool) -> Result<()> {
                 .replay(header.origin, entry.gap);
         }
         match header.replicated {
-            true => state.observe_foreign(header.stamp.version),
+            true => state.observe_remote_version(header.stamp.version),
             false => state.clock.observe(header.stamp.version),
         }
         replay_entry(state, entry);
         Ok(())
     })?;
     let last = last.max(state.wal.last().unwrap_or(0));
-    if state.replication.feed.is_none() {
+    if state.replication.source.is_none() {
         // The last run may not have removed all flushed entries.
         state.wal.truncate(flushed)?;
     }
-    let first = state.wal.first_kept()?;
+    let first = state.wal.first_retained()?;
     let mut positions = state.positions.lock();
     positions.visible = last;
     positions.durable = last;
-    positions.own = own;
+    positions.local = last_local;
     positions.flushed = flushed;
     positions.truncated = first.map_or(flushed, |first| flushed.min(first.saturating_sub(1)));
-    if let Some(feed) = &state.replication.feed {
-        *feed.ring.lock() = Ring::new(feed.config.ring_bytes_max, last);
+    if let Some(stream) = &state.replication.source {
+        *stream.ring.lock() = EntryRing::new(stream.config.ring_bytes_max, last);
     }
-    state.watched.send_replace(*positions);
+    state.positions_sender.send_replace(*positions);
     if entries > 0 {
         tracing::info!(entries, "WAL replayed");
     }
     drop(positions);
-    damaged_log::report(state, &missing)
+    corrupt_wal::report(state, &missing)
 }
 
 /// Replays one entry, unless its database or policy was dropped after it. Points that were deleted after it stay
 /// deleted.
-fn replay_entry(state: &EngineState, entry: Entry) {
-    let created = created(state, &entry.database, &entry.policy);
+fn replay_entry(state: &EngineState, entry: WalEntry) {
+    let created = policy_creation_version(state, &entry.database, &entry.policy);
     let Some(created) = created.filter(|created| *created < entry.header.stamp.version) else {
         return;
     };
@@ -337,8 +341,8 @@ fn replay_entry(state: &EngineState, entry: Entry) {
     };
     for prepared in prepared {
         let mut rows = prepared.rows;
-        if rows.versions == Versions::One(Version::ZERO) {
-            rows.versions = Versions::One(version);
+        if rows.versions == Versions::Uniform(Version::ZERO) {
+            rows.versions = Versions::Uniform(version);
         }
         // The merger is not running yet, and a table with very many runs is slow to fill.
         if let Some(run) = SortedRun::new(rows)

@@ -10,21 +10,21 @@ use parking_lot::Mutex;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
-use crate::wal::{Entry, Gap, LogPosition, as_replicated, decode_entry};
-use crate::write::admit::{admit_copy, marker};
-use crate::write::group_commit::Pending;
-use crate::write::pressure::wait_for_capacity;
-use crate::write::validate::Rejected;
+use crate::wal::{WalEntry, WalGap, WalPosition, as_replicated, decode_entry};
+use crate::write::admit::{admit_copy, marker_entry};
+use crate::write::backpressure::wait_for_capacity;
+use crate::write::group_commit::PendingEntry;
+use crate::write::validate::RejectedPoints;
 
 /// The time that entries wait for the schema change that they need.
-const SCHEMA_WAIT: Duration = Duration::from_secs(2);
+const SCHEMA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Consecutive entries of another node's WAL.
 #[derive(Debug, Clone)]
 pub struct ReplicateRequest {
     pub node: u64,
     /// The id of that WAL.
-    pub log: u64,
+    pub wal_id: u64,
     /// The request covers that node's local entries above this position.
     pub after: u64,
     /// Its local entries up to this position are in the request, or were handled before.
@@ -37,7 +37,7 @@ pub struct ReplicateRequest {
 
 /// The result of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Replicated {
+pub enum ReplicateResult {
     /// Everything up to the watermark is durable and visible.
     Stored {
         watermark: u64,
@@ -51,21 +51,21 @@ pub enum Replicated {
 
 /// Admits one request per WAL at a time.
 #[derive(Default)]
-pub(crate) struct Origins(Mutex<HashMap<(u64, u64), Turn>>);
+pub(crate) struct OriginLocks(Mutex<HashMap<(u64, u64), OriginLock>>);
 
 /// The lock of one WAL.
-type Turn = Arc<tokio::sync::Mutex<()>>;
+type OriginLock = Arc<tokio::sync::Mutex<()>>;
 
 /// The number of WALs that are remembered. Beyond it, those without waiting requests are forgotten.
-const ORIGINS_MAX: usize = 4096;
+const MAX_ORIGINS: usize = 4096;
 
-impl Origins {
-    fn of(&self, node: u64, log: u64) -> Turn {
-        let mut held = self.0.lock();
-        if held.len() >= ORIGINS_MAX {
-            held.retain(|_, turn| Arc::strong_count(turn) > 1);
+impl OriginLocks {
+    fn lock_for(&self, node: u64, wal_id: u64) -> OriginLock {
+        let mut locks = self.0.lock();
+        if locks.len() >= MAX_ORIGINS {
+            locks.retain(|_, lock| Arc::strong_count(lock) > 1);
         }
-        held.entry((node, log)).or_default().clone()
+        locks.entry((node, wal_id)).or_default().clone()
     }
 }
 
@@ -77,15 +77,15 @@ impl Engine {
     /// # Errors
     /// When an entry is corrupt or was not written to that node, memory or a disk is full, a schema change that an
     /// entry needs does not arrive within two seconds, or the WAL cannot be written. Nothing is stored then.
-    pub async fn replicate(&self, request: ReplicateRequest) -> Result<Replicated> {
-        let turn = self.origins.of(request.node, request.log);
-        let _one_at_a_time = turn.lock().await;
-        let watermark = self.watermark(request.node, request.log);
+    pub async fn replicate(&self, request: ReplicateRequest) -> Result<ReplicateResult> {
+        let origin_lock = self.origins.lock_for(request.node, request.wal_id);
+        let _guard = origin_lock.lock().await;
+        let watermark = self.watermark(request.node, request.wal_id);
         if request.after > watermark && !request.gap {
-            return Ok(Replicated::Behind { watermark });
+            return Ok(ReplicateResult::Behind { watermark });
         }
         if request.through <= watermark {
-            return Ok(Replicated::Stored {
+            return Ok(ReplicateResult::Stored {
                 watermark,
                 rows: 0,
                 dropped: None,
@@ -93,14 +93,17 @@ impl Engine {
         }
         wait_for_capacity(&self.state).await?;
         let entries = decode_all(&request, watermark)?;
-        let schema = entries
+        let schema_indexes = entries
             .iter()
             .map(|(_, _, entry)| entry.header.stamp.schema_index);
-        self.wait_for_schema(schema.max().unwrap_or(0)).await?;
-        let (pending, dropped) = pending_of(&self.state, &request, watermark, entries)?;
-        let report = self.commit(pending, Rejected::default(), true).await?;
-        Ok(Replicated::Stored {
-            watermark: self.watermark(request.node, request.log),
+        self.wait_for_schema(schema_indexes.max().unwrap_or(0))
+            .await?;
+        let (pending, dropped) = build_pending(&self.state, &request, watermark, entries)?;
+        let report = self
+            .commit(pending, RejectedPoints::default(), true)
+            .await?;
+        Ok(ReplicateResult::Stored {
+            watermark: self.watermark(request.node, request.wal_id),
             rows: report.rows,
             dropped,
         })
@@ -111,7 +114,7 @@ impl Engine {
     async fn wait_for_schema(&self, needed: u64) -> Result<()> {
         let mut index = self.state.applied.watch();
         let reached = index.wait_for(|applied| *applied >= needed);
-        match tokio::time::timeout(SCHEMA_WAIT, reached).await {
+        match tokio::time::timeout(SCHEMA_TIMEOUT, reached).await {
             Ok(Ok(_)) => Ok(()),
             _ => Err(StorageError::SchemaBehind {
                 needed,
@@ -122,25 +125,25 @@ impl Engine {
 }
 
 /// Decodes all entries above the watermark before the first of them takes effect.
-fn decode_all(request: &ReplicateRequest, watermark: u64) -> Result<Vec<(u64, Bytes, Entry)>> {
+fn decode_all(request: &ReplicateRequest, watermark: u64) -> Result<Vec<(u64, Bytes, WalEntry)>> {
     let mut decoded = Vec::with_capacity(request.entries.len());
     let mut last = request.after;
     for (position, bytes) in &request.entries {
-        let damaged = |message: String| StorageError::DamagedEntry {
+        let corrupt = |message: String| StorageError::CorruptReplicatedEntry {
             node: request.node,
             position: *position,
             message,
         };
         if *position <= last || *position > request.through {
-            return Err(damaged("its position is out of order".to_string()));
+            return Err(corrupt("its position is out of order".to_string()));
         }
         last = *position;
         if *position <= watermark {
             continue;
         }
-        let entry = decode_entry(bytes).map_err(damaged)?;
+        let entry = decode_entry(bytes).map_err(corrupt)?;
         if entry.header.replicated {
-            return Err(damaged(
+            return Err(corrupt(
                 "it was replicated to that node, not written there".to_string(),
             ));
         }
@@ -150,15 +153,15 @@ fn decode_all(request: &ReplicateRequest, watermark: u64) -> Result<Vec<(u64, By
 }
 
 /// The entries to append, with markers for positions without an entry, and the last position that was left out.
-fn pending_of(
+fn build_pending(
     state: &EngineState,
     request: &ReplicateRequest,
     watermark: u64,
-    entries: Vec<(u64, Bytes, Entry)>,
-) -> Result<(Vec<Pending>, Option<u64>)> {
-    let at = |position| LogPosition {
+    entries: Vec<(u64, Bytes, WalEntry)>,
+) -> Result<(Vec<PendingEntry>, Option<u64>)> {
+    let wal_position = |position| WalPosition {
         node: request.node,
-        log: request.log,
+        wal_id: request.wal_id,
         position,
     };
     let mut pending = Vec::with_capacity(entries.len() + 1);
@@ -169,53 +172,59 @@ fn pending_of(
         .map(|(_, _, entry)| entry.header.stamp.version);
     let mut version = first.unwrap_or_else(|| state.clock.next());
     if request.after > watermark {
-        let gap = Gap {
+        let gap = WalGap {
             after: watermark,
             through: request.after,
         };
-        pending.push(marker(at(request.after), version, Some(gap)));
+        pending.push(marker_entry(
+            wal_position(request.after),
+            version,
+            Some(gap),
+        ));
     }
     let (mut last, mut dropped) = (0, None);
-    let mut before = request.after.max(watermark);
+    let mut previous = request.after.max(watermark);
     let purged_below = state.applied.record().purged_below;
     for (position, bytes, entry) in entries {
-        let after = std::mem::replace(&mut before, position);
+        let after = std::mem::replace(&mut previous, position);
         if entry.header.stamp.version < purged_below {
             // These entries could bring deleted points back, since the tombstones are forgotten everywhere. The other
             // nodes have the points that remain.
-            let gap = Gap {
+            let gap = WalGap {
                 after,
                 through: position,
             };
             version = entry.header.stamp.version;
-            pending.push(marker(at(position), version, Some(gap)));
+            pending.push(marker_entry(wal_position(position), version, Some(gap)));
             last = position;
             continue;
         }
-        let copy = as_replicated(&bytes, at(position)).ok_or(StorageError::DamagedEntry {
-            node: request.node,
-            position,
-            message: "its header is truncated".to_string(),
-        })?;
+        let copy = as_replicated(&bytes, wal_position(position)).ok_or(
+            StorageError::CorruptReplicatedEntry {
+                node: request.node,
+                position,
+                message: "its header is truncated".to_string(),
+            },
+        )?;
         version = entry.header.stamp.version;
-        let entry = Entry {
-            header: crate::wal::Header {
-                origin: at(position),
+        let entry = WalEntry {
+            header: crate::wal::EntryHeader {
+                origin: wal_position(position),
                 ..entry.header
             },
             ..entry
         };
-        let one = admit_copy(state, copy, entry);
+        let admitted = admit_copy(state, copy, entry);
         // A dropped entry only needs a marker if no later entry covers its position.
-        if one.is_marker() {
+        if admitted.is_marker() {
             dropped = Some(position);
         } else {
             last = position;
-            pending.push(one);
+            pending.push(admitted);
         }
     }
     if last < request.through {
-        pending.push(marker(at(request.through), version, None));
+        pending.push(marker_entry(wal_position(request.through), version, None));
     }
     Ok((pending, dropped))
 }

@@ -1,13 +1,13 @@
 //! The engine's methods for schema changes and deletes.
 
-use crate::catalog::applied::{Applied, Refusal};
-use crate::catalog::change::Change;
+use crate::catalog::applied::{ChangeRejection, LastApplied};
+use crate::catalog::change::SchemaChange;
 use crate::catalog::pin::DatabasePin;
 use crate::catalog::record::LastRun;
 use crate::catalog::snapshot::SchemaSnapshot;
 use crate::clock::Version;
-use crate::ddl::apply::OrderedEntry;
-use crate::ddl::{self, Order};
+use crate::ddl::apply::RaftEntry;
+use crate::ddl::{self, ChangeContext};
 use crate::engine::Engine;
 use crate::error::Result;
 use tokio::sync::watch;
@@ -20,10 +20,10 @@ impl Engine {
         let runs = schema
             .last_runs
             .iter()
-            .map(|((database, name), at)| LastRun {
+            .map(|((database, name), time)| LastRun {
                 database: database.clone(),
                 name: name.clone(),
-                at_ns: *at,
+                at_ns: *time,
             });
         runs.collect()
     }
@@ -33,41 +33,41 @@ impl Engine {
     ///
     /// # Errors
     /// When the catalog cannot be written.
-    pub fn note_last_runs(&self, runs: &[LastRun]) -> Result<()> {
-        ddl::continuous_query::note_last_runs(&self.state, runs)
+    pub fn record_last_runs(&self, runs: &[LastRun]) -> Result<()> {
+        ddl::continuous_query::record_last_runs(&self.state, runs)
     }
 
     /// Carries out a change.
     ///
     /// # Errors
     /// When the change contradicts the schema, a regular expression is invalid, or the catalog cannot be written.
-    pub fn change(&self, change: &Change) -> Result<()> {
-        self.change_pinned(change, &[])
+    pub fn apply_change(&self, apply_change: &SchemaChange) -> Result<()> {
+        self.apply_change_pinned(apply_change, &[])
     }
 
     /// Carries out a change if some names still denote the pinned databases.
     ///
     /// # Errors
-    /// As [`Engine::change`], and when a pin no longer holds.
-    pub fn change_pinned(&self, change: &Change, pins: &[DatabasePin]) -> Result<()> {
-        let order = Order {
+    /// As [`Engine::apply_change`], and when a pin no longer holds.
+    pub fn apply_change_pinned(&self, change: &SchemaChange, pins: &[DatabasePin]) -> Result<()> {
+        let context = ChangeContext {
             pins,
-            ..Order::default()
+            ..ChangeContext::default()
         };
-        ddl::apply::perform(&self.state, &order, change)
+        ddl::apply::perform(&self.state, &context, change)
     }
 
     /// Carries out a change with a version that another node gave it. [`Engine::apply`] does this with versions that
     /// rise; tests also compare nodes that get them in another order.
     ///
     /// # Errors
-    /// As [`Engine::change`].
-    pub fn change_ordered(&self, change: &Change, version: Version) -> Result<()> {
-        let order = Order {
+    /// As [`Engine::apply_change`].
+    pub fn apply_change_with_version(&self, change: &SchemaChange, version: Version) -> Result<()> {
+        let context = ChangeContext {
             version: Some(version),
-            ..Order::default()
+            ..ChangeContext::default()
         };
-        ddl::apply::perform(&self.state, &order, change)
+        ddl::apply::perform(&self.state, &context, change)
     }
 
     /// Applies an entry of the Raft log exactly once. Returns the reason if the change was rejected, which
@@ -75,7 +75,7 @@ impl Engine {
     ///
     /// # Errors
     /// When this node cannot apply the change now; the same entry must be tried again then.
-    pub fn apply(&self, entry: &OrderedEntry) -> Result<Option<Refusal>> {
+    pub fn apply(&self, entry: &RaftEntry) -> Result<Option<ChangeRejection>> {
         ddl::apply::apply(&self.state, entry)
     }
 
@@ -96,7 +96,7 @@ impl Engine {
 
     /// The catalog's position in the Raft log.
     #[must_use]
-    pub fn applied(&self) -> Applied {
+    pub fn applied(&self) -> LastApplied {
         self.state.applied.record()
     }
 

@@ -5,16 +5,16 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::catalog::CatalogTransaction;
-use crate::engine::{COMMIT_QUEUE, Engine};
+use crate::engine::{COMMIT_QUEUE_CAPACITY, Engine};
 use crate::error::Result;
-use crate::metrics::WorkDone;
+use crate::metrics::BackgroundStats;
 use crate::parquet::page_cache::PageCacheStatus;
 use crate::state::Positions;
 
 /// The maximum wait for one lock.
-const LOCK_WAIT: Duration = Duration::from_millis(5);
+const LOCK_TIMEOUT: Duration = Duration::from_millis(5);
 /// The maximum wait for all locks together.
-const WAIT_MAX: Duration = Duration::from_millis(25);
+const TOTAL_LOCK_TIMEOUT: Duration = Duration::from_millis(25);
 
 /// The engine's state at one moment. Values behind a lock that is held for too long are absent.
 #[derive(Debug, Clone, Default)]
@@ -30,34 +30,34 @@ pub struct EngineStatus {
     pub flushing: bool,
     pub flush_failed: bool,
     /// Whether the wall clock is so far ahead of the expected time that the engine removes no expired points from disk.
-    pub clock_doubted: bool,
-    pub work: WorkDone,
+    pub clock_suspect: bool,
+    pub work: BackgroundStats,
     /// The number of running compactions.
-    pub merging: usize,
+    pub running_compactions: usize,
     /// Files that could not be read and are excluded from compaction for a while.
-    pub files_damaged: usize,
+    pub corrupt_files: usize,
     /// Orphaned files that are kept for a while.
-    pub files_orphaned: usize,
+    pub orphaned_files: usize,
     /// WAL entries that the last start could not read.
-    pub log_entries_lost: u64,
+    pub wal_entries_lost: u64,
     pub footers: usize,
     pub footer_bytes: usize,
     pub footer_bytes_max: usize,
     pub page_cache: PageCacheStatus,
     /// The maximum number of series in a database; 0 = no limit.
     pub series_max: usize,
-    pub contents: Option<Contents>,
+    pub contents: Option<ContentStats>,
 }
 
 /// The contents of the engine.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Contents {
+pub struct ContentStats {
     pub databases: usize,
     /// A measurement counts once for each retention policy that it is in.
     pub measurements: usize,
     pub series: u64,
     /// The number of series in the database that has the most.
-    pub series_of_one_database: u64,
+    pub max_series_per_database: u64,
     pub files: u64,
     pub file_bytes: u64,
     pub tombstones: u64,
@@ -79,9 +79,9 @@ impl Engine {
     ///
     /// # Errors
     /// When the catalog cannot be written.
-    pub fn end_first_start(&self) -> Result<()> {
+    pub fn finish_first_start(&self) -> Result<()> {
         let mut changes = CatalogTransaction::default();
-        changes.new_here(false);
+        changes.set_new(false);
         self.state.catalog.commit(changes)
     }
 
@@ -89,24 +89,27 @@ impl Engine {
     #[must_use]
     pub fn status(&self) -> EngineStatus {
         let state = &self.state;
-        let (footers, footer_bytes) = state.data.footers_kept();
+        let (footers, footer_bytes) = state.data.footer_cache_size();
         EngineStatus {
             unflushed_bytes: self.unflushed_bytes(),
             unflushed_bytes_max: state.config.cache_bytes_max,
-            positions: state.positions.try_lock_for(LOCK_WAIT).map(|held| *held),
+            positions: state
+                .positions
+                .try_lock_for(LOCK_TIMEOUT)
+                .map(|positions| *positions),
             commits_waiting: self.commits_waiting(),
-            commits_waiting_max: COMMIT_QUEUE,
+            commits_waiting_max: COMMIT_QUEUE_CAPACITY,
             flushing: state.flush.running.try_lock().is_none(),
             flush_failed: state.flush.has_failed.load(Ordering::Relaxed),
-            work: state.work.done(),
-            merging: state.compaction.running(),
-            files_damaged: state.compaction.damaged(state.monotonic.now()).len(),
-            files_orphaned: state.inventory.orphans.lock().len(),
-            log_entries_lost: state.log_entries_lost.load(Ordering::Relaxed),
-            clock_doubted: state.retention.is_suspended(),
+            work: state.work.snapshot(),
+            running_compactions: state.compaction.running_count(),
+            corrupt_files: state.compaction.excluded_files(state.monotonic.now()).len(),
+            orphaned_files: state.inventory.orphans.lock().len(),
+            wal_entries_lost: state.wal_entries_lost.load(Ordering::Relaxed),
+            clock_suspect: state.retention.is_suspended(),
             footers,
             footer_bytes,
-            footer_bytes_max: state.config.footer_bytes_max,
+            footer_bytes_max: state.config.footer_cache_bytes,
             page_cache: state.data.page_cache(),
             series_max: state.config.series_max,
             contents: self.contents(),
@@ -116,35 +119,37 @@ impl Engine {
     /// The number of corrupt or missing data files that queries, compactions and the scrubber have found, with the
     /// error of the first.
     #[must_use]
-    pub fn damaged_files(&self) -> Option<(usize, String)> {
-        self.state.data.first_damaged()
+    pub fn corrupt_files(&self) -> Option<(usize, String)> {
+        self.state.data.corrupt_files()
     }
 
     /// The copy of a corrupt WAL whose lost entries no node can supply, until somebody removes it.
     #[must_use]
-    pub fn damaged_log(&self) -> Option<std::path::PathBuf> {
-        super::damaged_log::kept(&self.state)
+    pub fn corrupt_wal_copy(&self) -> Option<std::path::PathBuf> {
+        super::corrupt_wal::retained_copy(&self.state)
     }
 
-    fn contents(&self) -> Option<Contents> {
-        let until = Instant::now() + WAIT_MAX;
+    fn contents(&self) -> Option<ContentStats> {
+        let deadline = Instant::now() + TOTAL_LOCK_TIMEOUT;
         let (databases, tables, tombstones) = {
-            let schema = self.state.schema.try_read_for(LOCK_WAIT)?;
+            let schema = self.state.schema.try_read_for(LOCK_TIMEOUT)?;
             let tombstones = schema.tombstone_count() as u64;
             (schema.databases.len(), schema.tables(None), tombstones)
         };
-        let mut contents = Contents {
+        let mut contents = ContentStats {
             databases,
             tombstones,
-            ..Contents::default()
+            ..ContentStats::default()
         };
-        let mut of_database: HashMap<&str, u64> = HashMap::new();
+        let mut series_by_database: HashMap<&str, u64> = HashMap::new();
         for table in &tables {
-            let inner = table.try_read_until(until)?;
+            let inner = table.try_read_until(deadline)?;
             let series = inner.series.len() as u64;
             contents.measurements += usize::from(series > 0);
             contents.series += series;
-            *of_database.entry(&table.stored.database).or_default() += series;
+            *series_by_database
+                .entry(&table.stored_name.database)
+                .or_default() += series;
             contents.files += inner.files.len() as u64;
             contents.file_bytes += inner.files.iter().map(|file| file.bytes).sum::<u64>();
             for file in inner.files.iter().filter(|file| inner.has_deletes_in(file)) {
@@ -152,7 +157,8 @@ impl Engine {
                 contents.tombstone_file_bytes += file.bytes;
             }
         }
-        contents.series_of_one_database = of_database.into_values().max().unwrap_or_default();
+        contents.max_series_per_database =
+            series_by_database.into_values().max().unwrap_or_default();
         Some(contents)
     }
 }

@@ -1,36 +1,41 @@
 //! The disk usage of the databases of a running engine.
 
 use crate::engine::Engine;
-use crate::inspect::{DatabaseUsage, MeasurementUsage, PolicyUsage, Usage, largest};
+use crate::inspect::{DatabaseUsage, FileUsage, MeasurementUsage, PolicyUsage, largest};
 use crate::table::Table;
 
 impl Engine {
     /// The disk usage of the selected measurements, by database and policy, with the space that is about to be freed.
     /// Waits for writes, as queries do.
     #[must_use]
-    pub fn usage(&self, wanted: impl Fn(&Table) -> bool) -> Vec<DatabaseUsage> {
+    pub fn usage(&self, is_selected: impl Fn(&Table) -> bool) -> Vec<DatabaseUsage> {
         let (databases, tables) = self.with_schema(|schema| {
             let databases = schema.databases.values();
-            let databases =
-                databases.map(|own| (own.clone(), schema.tombstones(own.stored_name()).len()));
+            let databases = databases.map(|database| {
+                (
+                    database.clone(),
+                    schema.tombstones(database.stored_name()).len(),
+                )
+            });
             (databases.collect::<Vec<_>>(), schema.tables(None))
         });
-        let (now_ns, longest_ns) = (self.now_ns(), self.state.config.layout.partition_ns);
-        let of_database = databases.into_iter().map(|(database, tombstones)| {
+        let (now_ns, max_partition_ns) = (self.now_ns(), self.state.config.layout.partition_ns);
+        let usages = databases.into_iter().map(|(database, tombstones)| {
             let policies = database.policies.iter().map(|policy| {
-                let mut usage = Usage::default();
-                let (mut measurements, mut listed) = (0, Vec::new());
-                let own = tables.iter().filter(|table| {
-                    table.stored.database == database.stored_name() && table.policy() == policy.name
+                let mut usage = FileUsage::default();
+                let (mut measurements, mut by_measurement) = (0, Vec::new());
+                let policy_tables = tables.iter().filter(|table| {
+                    table.stored_name.database == database.stored_name()
+                        && table.policy() == policy.name
                 });
-                for table in own.filter(|table| wanted(table)) {
+                for table in policy_tables.filter(|table| is_selected(table)) {
                     let inner = table.read();
                     measurements += usize::from(!inner.series.is_empty());
                     let files = inner.files.iter();
                     let files = files.map(|file| (&***file, inner.has_deletes_in(file)));
                     let before = usage;
-                    usage.add(files, policy, now_ns, longest_ns);
-                    listed.push(MeasurementUsage {
+                    usage.add(files, policy, now_ns, max_partition_ns);
+                    by_measurement.push(MeasurementUsage {
                         measurement: table.name().measurement.clone(),
                         files: usage.files - before.files,
                         bytes: usage.bytes - before.bytes,
@@ -41,7 +46,7 @@ impl Engine {
                     policy: policy.name.clone(),
                     measurements,
                     usage,
-                    largest: largest(listed),
+                    largest: largest(by_measurement),
                 }
             });
             DatabaseUsage {
@@ -50,6 +55,6 @@ impl Engine {
                 database: database.name,
             }
         });
-        of_database.collect()
+        usages.collect()
     }
 }

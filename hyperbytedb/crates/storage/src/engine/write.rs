@@ -7,12 +7,12 @@ use tracing::Instrument;
 use crate::catalog::pin::DatabasePin;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
-use crate::wal::Origin;
-use crate::write::admit::{Admitted, admit};
-use crate::write::group_commit::{Commit, Pending, WriteReport};
-use crate::write::pressure::wait_for_capacity;
-use crate::write::target::{MigratedWrite, OldNames, Target};
-use crate::write::validate::Rejected;
+use crate::wal::WriteOrigin;
+use crate::write::admit::{Admission, admit};
+use crate::write::backpressure::wait_for_capacity;
+use crate::write::group_commit::{CommitRequest, PendingEntry, WriteReport};
+use crate::write::target::{MigratedWrite, OldNamePolicy, WriteTarget};
+use crate::write::validate::RejectedPoints;
 
 /// A request to write points.
 #[derive(Debug, Clone)]
@@ -21,7 +21,7 @@ pub struct WriteRequest {
     /// The default policy if absent or empty.
     pub policy: Option<String>,
     pub batch: Batch,
-    pub origin: Origin,
+    pub origin: WriteOrigin,
     /// Whether the report contains the points that were stored.
     pub returns_stored: bool,
     pub options: WriteOptions,
@@ -33,7 +33,7 @@ pub struct WriteOptions {
     /// The write fails if it would reach another database than this one.
     pub pin: Option<DatabasePin>,
     /// Applies to the names of measurements.
-    pub old_names: OldNames,
+    pub old_names: OldNamePolicy,
     /// Stores integers as floats in fields that have floats, whatever the configuration says.
     pub widens_integers: bool,
     /// Stores the points below everything that clients write or delete here.
@@ -67,23 +67,23 @@ impl Engine {
         } = request;
         let names = (database.as_str(), policy.as_deref());
         let mut target = match options.migrated {
-            Some(write) => Target::for_migration(&self.state, names, write)?,
-            None => Target::of_request(&self.state, names, origin, options.pin.as_ref())?,
+            Some(write) => WriteTarget::for_migration(&self.state, names, write)?,
+            None => WriteTarget::for_request(&self.state, names, origin, options.pin.as_ref())?,
         };
-        target.widens_integers |= options.widens_integers;
+        target.widen_integers |= options.widens_integers;
         let rejected = match origin {
             // A migration's names are used as given, without forwarding.
-            Origin::Imported => Rejected::default(),
-            _ if options.migrated.is_some() => Rejected::default(),
+            WriteOrigin::Imported => RejectedPoints::default(),
+            _ if options.migrated.is_some() => RejectedPoints::default(),
             _ => target.resolve_old_names(&mut batch, options.old_names, self.now_ns()),
         };
         let batch = (batch, rejected);
         match admit(&self.state, &target, batch, origin, returns_stored)? {
-            Admitted::Nothing(dropped) => Ok(WriteReport {
+            Admission::Nothing(dropped) => Ok(WriteReport {
                 dropped,
                 ..WriteReport::default()
             }),
-            Admitted::Rows {
+            Admission::Rows {
                 pending,
                 rejected,
                 stored,
@@ -99,49 +99,49 @@ impl Engine {
     /// Appends entries and makes them visible, all or none.
     pub(super) async fn commit(
         &self,
-        entries: Vec<Pending>,
-        dropped: Rejected,
-        synced: bool,
+        entries: Vec<PendingEntry>,
+        dropped: RejectedPoints,
+        force_sync: bool,
     ) -> Result<WriteReport> {
         let stopped = || StorageError::Stopped("it is shutting down".into());
-        let (reply, answer) = oneshot::channel();
-        let commit = Commit {
+        let (reply, response) = oneshot::channel();
+        let commit = CommitRequest {
             entries,
-            synced,
+            force_sync,
             dropped,
             reply,
         };
         let (rows, bytes) = (commit.row_count(), commit.bytes());
-        let waiting = tracing::debug_span!("commit", rows = rows as i64, bytes = bytes as i64);
+        let span = tracing::debug_span!("commit", rows = rows as i64, bytes = bytes as i64);
         let commits = self.commits.as_ref().ok_or_else(stopped)?;
         // The queue is emptied once per fsync, so waiting here is the back-pressure.
         commits.send(commit).map_err(|_| stopped())?;
-        let answer = answer.instrument(waiting).await;
-        answer.unwrap_or_else(|_| Err(stopped()))
+        let response = response.instrument(span).await;
+        response.unwrap_or_else(|_| Err(stopped()))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::change::{Change, MeasurementRename, NameChange};
+    use crate::catalog::change::{MeasurementRename, NameChange, SchemaChange};
     use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName};
     use crate::config::EngineConfig;
     use points::line_protocol::{DecodeOptions, decode};
 
-    const ALWAYS: (i64, i64) = (i64::MIN, i64::MAX);
+    const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 
     fn create_database(engine: &Engine) {
-        let change = Change::CreateDatabase {
+        let change = SchemaChange::CreateDatabase {
             name: "db".into(),
             policy: None,
         };
-        engine.change(&change).unwrap();
+        engine.apply_change(&change).unwrap();
     }
 
     fn drop_database(engine: &Engine) {
-        let change = Change::DropDatabase { name: "db".into() };
-        engine.change(&change).unwrap();
+        let change = SchemaChange::DropDatabase { name: "db".into() };
+        engine.apply_change(&change).unwrap();
     }
 
     fn engine(directory: &tempfile::TempDir) -> Engine {
@@ -155,7 +155,7 @@ mod tests {
             database: "db".into(),
             policy: None,
             batch: decode(lines.as_bytes(), &DecodeOptions::default()).batch,
-            origin: Origin::Local,
+            origin: WriteOrigin::Local,
             returns_stored: false,
             options: Default::default(),
         }
@@ -167,38 +167,38 @@ mod tests {
     }
 
     fn drop_series(engine: &Engine) {
-        let delete = Change::Delete {
+        let delete = SchemaChange::Delete {
             database: "db".into(),
             policy: None,
             measurements: MeasurementScope::One("m".into()),
             series: SeriesPredicate::Equal("host".into(), "a".into()),
-            min_time: ALWAYS.0,
-            max_time: ALWAYS.1,
+            min_time: ALL_TIME.0,
+            max_time: ALL_TIME.1,
         };
-        engine.change(&delete).unwrap();
+        engine.apply_change(&delete).unwrap();
     }
 
-    /// Writes a point of host a, running `meanwhile` between its preparation and its commit. Returns how many rows of
+    /// Writes a point of host a, running `interleaved` between its preparation and its commit. Returns how many rows of
     /// live series are visible then.
-    fn write_around(engine: &Engine, meanwhile: impl FnOnce()) -> Result<usize> {
+    fn write_racing_with(engine: &Engine, interleaved: impl FnOnce()) -> Result<usize> {
         let WriteRequest { batch, origin, .. } = request("m,host=a v=2 2");
-        let target = Target::of_request(&engine.state, ("db", None), origin, None)?;
-        let batch = (batch, Rejected::default());
-        let Admitted::Rows {
+        let target = WriteTarget::for_request(&engine.state, ("db", None), origin, None)?;
+        let batch = (batch, RejectedPoints::default());
+        let Admission::Rows {
             pending, rejected, ..
         } = admit(&engine.state, &target, batch, origin, false)?
         else {
             panic!("nothing is to be stored");
         };
-        meanwhile();
+        interleaved();
         block_on(engine.commit(pending, rejected, false))?;
         let name = TableName {
             database: "db".into(),
             policy: "autogen".into(),
             measurement: "m".into(),
         };
-        let view = engine.read_view(&name, ALWAYS)?;
-        let view = view.map(|view| view.of(view.series()));
+        let view = engine.read_view(&name, ALL_TIME)?;
+        let view = view.map(|view| view.for_series(view.series()));
         let rows = view.map_or(0, |view| {
             view.rows(&[0])
                 .map(|rows| rows.map_or(0, |rows| rows.len()))
@@ -208,15 +208,15 @@ mod tests {
     }
 
     #[test]
-    fn write_that_races_a_rename_is_checked_against_the_renamed_table() {
+    fn write_racing_rename_checks_renamed_table() {
         let rename = |from: &str, to: &str| NameChange {
             from: from.into(),
             to: to.into(),
             ..NameChange::default()
         };
         for change in [
-            Change::RenameDatabase(rename("db", "other")),
-            Change::RenameMeasurement(MeasurementRename {
+            SchemaChange::RenameDatabase(rename("db", "other")),
+            SchemaChange::RenameMeasurement(MeasurementRename {
                 database: "db".into(),
                 name: rename("m", "n"),
                 renames_seen: 0,
@@ -225,11 +225,18 @@ mod tests {
             let directory = tempfile::tempdir().unwrap();
             let engine = engine(&directory);
             block_on(engine.write(request("m v=1 1"))).unwrap();
-            let target = Target::of_request(&engine.state, ("db", None), Origin::Local, None);
-            engine.change(&change).unwrap();
-            let batch = (request("m v=true 2").batch, Rejected::default());
-            let admitted = admit(&engine.state, &target.unwrap(), batch, Origin::Local, false);
-            let Admitted::Nothing(rejected) = admitted.unwrap() else {
+            let target =
+                WriteTarget::for_request(&engine.state, ("db", None), WriteOrigin::Local, None);
+            engine.apply_change(&change).unwrap();
+            let batch = (request("m v=true 2").batch, RejectedPoints::default());
+            let admitted = admit(
+                &engine.state,
+                &target.unwrap(),
+                batch,
+                WriteOrigin::Local,
+                false,
+            );
+            let Admission::Nothing(rejected) = admitted.unwrap() else {
                 panic!("a value of another type was accepted after {change:?}");
             };
             assert!(rejected.reason.contains("field type conflict"));
@@ -237,42 +244,42 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_races_a_delete_of_its_series_is_seen() {
+    fn write_racing_series_delete_is_visible() {
         let directory = tempfile::tempdir().unwrap();
         let engine = engine(&directory);
         block_on(engine.write(request("m,host=a v=1 1\nm,host=b v=1 1"))).unwrap();
-        let seen = write_around(&engine, || drop_series(&engine)).unwrap();
-        assert_eq!(seen, 2, "of host b and the new one of host a");
-        let seen = write_around(&engine, || {
+        let visible_rows = write_racing_with(&engine, || drop_series(&engine)).unwrap();
+        assert_eq!(visible_rows, 2, "of host b and the new one of host a");
+        let visible_rows = write_racing_with(&engine, || {
             drop_series(&engine);
             engine.flush().unwrap();
         });
-        assert_eq!(seen.unwrap(), 2);
+        assert_eq!(visible_rows.unwrap(), 2);
     }
 
     #[test]
-    fn a_write_that_races_a_drop_of_its_measurement_or_database_is_stored_once_or_refused() {
+    fn write_racing_drop_is_stored_once_or_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let engine = engine(&directory);
         let drop_measurement = || {
-            let change = Change::DropMeasurement {
+            let change = SchemaChange::DropMeasurement {
                 database: "db".into(),
                 name: "m".into(),
             };
-            engine.change(&change).unwrap();
+            engine.apply_change(&change).unwrap();
         };
-        assert_eq!(write_around(&engine, drop_measurement).unwrap(), 1);
+        assert_eq!(write_racing_with(&engine, drop_measurement).unwrap(), 1);
         let recreate = || {
             drop_database(&engine);
             create_database(&engine);
         };
-        assert_eq!(write_around(&engine, recreate).unwrap(), 1);
-        let refused = write_around(&engine, || drop_database(&engine));
-        assert!(matches!(refused, Err(StorageError::DatabaseNotFound(_))));
+        assert_eq!(write_racing_with(&engine, recreate).unwrap(), 1);
+        let result = write_racing_with(&engine, || drop_database(&engine));
+        assert!(matches!(result, Err(StorageError::DatabaseNotFound(_))));
     }
 
     #[test]
-    fn a_write_to_a_database_that_is_dropped_meanwhile_leaves_no_measurement_behind() {
+    fn write_to_dropped_database_leaves_no_table() {
         let directory = tempfile::tempdir().unwrap();
         let engine = engine(&directory);
         drop_database(&engine);
@@ -281,7 +288,7 @@ mod tests {
             policy: "autogen".into(),
             measurement: "m".into(),
         };
-        assert!(engine.state.table_or_new(&name).is_dropped());
+        assert!(engine.state.get_or_create_table(&name).is_dropped());
         create_database(&engine);
         assert!(engine.with_schema(|schema| schema.tables(Some("db")).is_empty()));
     }

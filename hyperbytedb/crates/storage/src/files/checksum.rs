@@ -8,52 +8,52 @@ use super::ReadAt;
 pub const BLOCK_BYTES: usize = 1 << 20;
 
 /// A writer that passes everything on and computes its checksums.
-pub struct Summed<W> {
+pub struct ChecksumWriter<W> {
     inner: W,
-    sums: Vec<u32>,
+    checksums: Vec<u32>,
     /// The checksum of the last, incomplete block.
-    last: u32,
-    filled: usize,
+    current: u32,
+    block_len: usize,
 }
 
-impl<W> Summed<W> {
+impl<W> ChecksumWriter<W> {
     #[must_use]
     pub fn new(inner: W) -> Self {
         Self {
             inner,
-            sums: Vec::new(),
-            last: 0,
-            filled: 0,
+            checksums: Vec::new(),
+            current: 0,
+            block_len: 0,
         }
     }
 
     /// Returns the inner writer, and the checksums of everything written.
     #[must_use]
     pub fn finish(mut self) -> (W, Vec<u32>) {
-        if self.filled > 0 {
-            self.sums.push(self.last);
+        if self.block_len > 0 {
+            self.checksums.push(self.current);
         }
-        (self.inner, self.sums)
+        (self.inner, self.checksums)
     }
 
-    fn take(&mut self, mut bytes: &[u8]) {
+    fn update(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
-            let (own, rest) = bytes.split_at(bytes.len().min(BLOCK_BYTES - self.filled));
-            self.last = crc32c::crc32c_append(self.last, own);
-            self.filled += own.len();
-            if self.filled == BLOCK_BYTES {
-                self.sums.push(std::mem::take(&mut self.last));
-                self.filled = 0;
+            let (head, rest) = bytes.split_at(bytes.len().min(BLOCK_BYTES - self.block_len));
+            self.current = crc32c::crc32c_append(self.current, head);
+            self.block_len += head.len();
+            if self.block_len == BLOCK_BYTES {
+                self.checksums.push(std::mem::take(&mut self.current));
+                self.block_len = 0;
             }
             bytes = rest;
         }
     }
 }
 
-impl<W: Write> Write for Summed<W> {
+impl<W: Write> Write for ChecksumWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.inner.write(bytes)?;
-        self.take(&bytes[..written]);
+        self.update(&bytes[..written]);
         Ok(written)
     }
 
@@ -66,29 +66,29 @@ impl<W: Write> Write for Summed<W> {
 ///
 /// # Errors
 /// When the file cannot be read.
-pub fn first_damaged(file: &dyn ReadAt, sums: &[u32]) -> io::Result<Option<u64>> {
+pub fn first_corrupt_offset(file: &dyn ReadAt, checksums: &[u32]) -> io::Result<Option<u64>> {
     let length = file.length()?;
     let mut block = vec![0; BLOCK_BYTES];
-    let (mut at, mut sums) = (0, sums.iter());
-    while at < length {
-        let bytes = (length - at).min(BLOCK_BYTES as u64) as usize;
-        file.read_exact_at(&mut block[..bytes], at)?;
-        if sums.next() != Some(&crc32c::crc32c(&block[..bytes])) {
-            return Ok(Some(at));
+    let (mut offset, mut checksums) = (0, checksums.iter());
+    while offset < length {
+        let bytes = (length - offset).min(BLOCK_BYTES as u64) as usize;
+        file.read_exact_at(&mut block[..bytes], offset)?;
+        if checksums.next() != Some(&crc32c::crc32c(&block[..bytes])) {
+            return Ok(Some(offset));
         }
-        at += bytes as u64;
+        offset += bytes as u64;
     }
     // The file ends too early.
-    Ok(sums.next().map(|_| length))
+    Ok(checksums.next().map(|_| length))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    struct Bytes(Vec<u8>);
+    struct MemoryFile(Vec<u8>);
 
-    impl ReadAt for Bytes {
+    impl ReadAt for MemoryFile {
         fn read_exact_at(&self, out: &mut [u8], offset: u64) -> io::Result<()> {
             out.copy_from_slice(&self.0[offset as usize..][..out.len()]);
             Ok(())
@@ -99,40 +99,46 @@ mod tests {
         }
     }
 
-    fn written(length: usize, piece: usize) -> (Vec<u8>, Vec<u32>) {
-        let bytes: Vec<u8> = (0..length).map(|at| (at * 7 % 251) as u8).collect();
-        let mut out = Summed::new(Vec::new());
-        for piece in bytes.chunks(piece) {
-            out.write_all(piece).unwrap();
+    fn write_in_chunks(length: usize, chunk_size: usize) -> (Vec<u8>, Vec<u32>) {
+        let bytes: Vec<u8> = (0..length).map(|index| (index * 7 % 251) as u8).collect();
+        let mut out = ChecksumWriter::new(Vec::new());
+        for chunk in bytes.chunks(chunk_size) {
+            out.write_all(chunk).unwrap();
         }
         out.finish()
     }
 
     #[test]
-    fn checksums_are_those_of_blocks_however_they_are_written() {
+    fn checksums_do_not_depend_on_write_sizes() {
         for length in [0, 1, BLOCK_BYTES, 2 * BLOCK_BYTES + 5] {
-            let (bytes, sums) = written(length, 300_007);
-            assert_eq!(sums.len(), length.div_ceil(BLOCK_BYTES));
-            assert_eq!(written(length, usize::MAX), (bytes.clone(), sums.clone()));
-            assert_eq!(first_damaged(&Bytes(bytes), &sums).unwrap(), None);
+            let (bytes, checksums) = write_in_chunks(length, 300_007);
+            assert_eq!(checksums.len(), length.div_ceil(BLOCK_BYTES));
+            assert_eq!(
+                write_in_chunks(length, usize::MAX),
+                (bytes.clone(), checksums.clone())
+            );
+            assert_eq!(
+                first_corrupt_offset(&MemoryFile(bytes), &checksums).unwrap(),
+                None
+            );
         }
     }
 
     #[test]
-    fn a_changed_byte_and_another_length_are_found() {
-        let (bytes, sums) = written(2 * BLOCK_BYTES + 5, usize::MAX);
-        let damaged = |bytes| first_damaged(&Bytes(bytes), &sums).unwrap();
-        for at in [0, BLOCK_BYTES - 1, BLOCK_BYTES, bytes.len() - 1] {
+    fn flipped_byte_and_wrong_length_are_detected() {
+        let (bytes, checksums) = write_in_chunks(2 * BLOCK_BYTES + 5, usize::MAX);
+        let first_corrupt = |bytes| first_corrupt_offset(&MemoryFile(bytes), &checksums).unwrap();
+        for offset in [0, BLOCK_BYTES - 1, BLOCK_BYTES, bytes.len() - 1] {
             let mut changed = bytes.clone();
-            changed[at] ^= 1;
-            let block = at / BLOCK_BYTES * BLOCK_BYTES;
-            assert_eq!(damaged(changed), Some(block as u64));
+            changed[offset] ^= 1;
+            let block = offset / BLOCK_BYTES * BLOCK_BYTES;
+            assert_eq!(first_corrupt(changed), Some(block as u64));
         }
         let mut short = bytes.clone();
         short.truncate(BLOCK_BYTES);
-        assert_eq!(damaged(short), Some(BLOCK_BYTES as u64));
+        assert_eq!(first_corrupt(short), Some(BLOCK_BYTES as u64));
         let mut long = bytes;
         long.push(0);
-        assert_eq!(damaged(long), Some(2 * BLOCK_BYTES as u64));
+        assert_eq!(first_corrupt(long), Some(2 * BLOCK_BYTES as u64));
     }
 }

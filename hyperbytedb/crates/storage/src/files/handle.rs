@@ -9,11 +9,11 @@ use crate::catalog::file::FileEntry;
 
 /// The queue of files that are no longer needed. Sending never blocks, since files are released under locks and by
 /// readers. The queue holds at most as many entries as there were files.
-pub type PurgeQueue = Sender<Purge>;
+pub type PurgeQueue = Sender<PurgeMessage>;
 
 /// A message to the purger.
 #[derive(Debug)]
-pub enum Purge {
+pub enum PurgeMessage {
     File(Box<FileEntry>),
     Stop,
 }
@@ -61,8 +61,8 @@ impl FileHandle {
     /// Records that a delete of the given time (milliseconds since 1970) may hide points in the file, and returns the
     /// time of the first such delete. A later delete may have replaced that one.
     pub fn deleted_since(&self, millis: u64) -> u64 {
-        let before = self.deleted_since.fetch_min(millis, Ordering::AcqRel);
-        before.min(millis)
+        let previous = self.deleted_since.fetch_min(millis, Ordering::AcqRel);
+        previous.min(millis)
     }
 
     /// When its latest row arrived, in milliseconds since 1970. A migrated row's version does not show that.
@@ -99,7 +99,9 @@ impl Drop for FileHandle {
         if self.obsolete.load(Ordering::Acquire) {
             // Without a purger the engine has stopped. The next start removes the file, since the catalog has a record
             // of it.
-            let _stopped = self.purge.send(Purge::File(Box::new(self.entry.clone())));
+            let _stopped = self
+                .purge
+                .send(PurgeMessage::File(Box::new(self.entry.clone())));
         }
     }
 }
@@ -110,7 +112,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn the_last_owner_of_an_obsolete_file_lets_it_go() {
+    fn obsolete_file_is_purged_after_last_handle_drops() {
         let (purge, purged) = crossbeam_channel::unbounded();
         let handle = |id| {
             let entry = FileEntry {
@@ -119,14 +121,14 @@ mod tests {
             };
             Arc::new(FileHandle::new(entry, purge.clone()))
         };
-        let (kept, read) = (handle(1), handle(2));
-        drop(kept);
-        let table = read.clone();
+        let (live, reader) = (handle(1), handle(2));
+        drop(live);
+        let table = reader.clone();
         table.mark_obsolete();
         drop(table);
         assert!(purged.is_empty(), "a reader still has it");
-        drop(read);
-        assert!(matches!(purged.try_recv(), Ok(Purge::File(file)) if file.id == 2));
+        drop(reader);
+        assert!(matches!(purged.try_recv(), Ok(PurgeMessage::File(file)) if file.id == 2));
         assert!(purged.is_empty());
     }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::error::{Result, StorageError};
-use crate::faults::{FaultInjector, NoFaults, Synced};
+use crate::faults::{FaultInjector, NoFaults, SyncTarget};
 use crate::files::ReadAt;
 
 /// Data files below one local directory.
@@ -25,10 +25,10 @@ pub struct LocalStore {
 }
 
 /// The ending of the marker that stays on disk for a file that is in a bucket.
-pub const AWAY: &str = ".away";
+pub const EVICTED_SUFFIX: &str = ".away";
 
 /// The parts in the path of a directory with files: database, policy, measurement, day.
-const DAY_PARTS: usize = 4;
+const DAY_DIRECTORY_DEPTH: usize = 4;
 
 /// A file being written; nothing is visible before [`PendingFile::publish`].
 pub struct PendingFile {
@@ -43,12 +43,13 @@ impl LocalStore {
     /// # Errors
     /// When the directory cannot be created or written.
     pub fn open(root: &Path, faults: Arc<dyn FaultInjector>) -> Result<Self> {
-        let fail = |error: io::Error| StorageError::io("cannot use data directory", root, error);
-        fs::create_dir_all(root).map_err(fail)?;
+        let io_error =
+            |error: io::Error| StorageError::io("cannot use data directory", root, error);
+        fs::create_dir_all(root).map_err(io_error)?;
         let probe = root.join(".writable");
-        File::create(&probe).map_err(fail)?;
-        fs::remove_file(&probe).map_err(fail)?;
-        let root = root.canonicalize().map_err(fail)?;
+        File::create(&probe).map_err(io_error)?;
+        fs::remove_file(&probe).map_err(io_error)?;
+        let root = root.canonicalize().map_err(io_error)?;
         Ok(Self {
             root,
             faults,
@@ -60,10 +61,10 @@ impl LocalStore {
     ///
     /// # Errors
     /// When the directory does not exist.
-    pub fn beside(root: &Path) -> Result<Self> {
-        let fail = |error| StorageError::io("cannot use data directory", root, error);
+    pub fn open_read_only(root: &Path) -> Result<Self> {
+        let io_error = |error| StorageError::io("cannot use data directory", root, error);
         Ok(Self {
-            root: root.canonicalize().map_err(fail)?,
+            root: root.canonicalize().map_err(io_error)?,
             faults: Arc::new(NoFaults),
             directories: Mutex::default(),
         })
@@ -85,7 +86,7 @@ impl LocalStore {
         self.faults
             .before("file create")
             .and_then(|()| {
-                let _they_stay = self.directories.lock();
+                let _guard = self.directories.lock();
                 if let Some(directory) = target.parent() {
                     fs::create_dir_all(directory)?;
                 }
@@ -124,9 +125,9 @@ impl LocalStore {
         for file in files {
             let mut directory = Path::new(file).parent();
             // If a directory is in the set, its parents are, too.
-            while let Some(unknown) = directory.filter(|place| !directories.contains(place)) {
-                directories.insert(unknown);
-                directory = unknown.parent();
+            while let Some(unseen) = directory.filter(|path| !directories.contains(path)) {
+                directories.insert(unseen);
+                directory = unseen.parent();
             }
         }
         for directory in directories {
@@ -134,7 +135,7 @@ impl LocalStore {
             self.faults
                 .before("directory sync")
                 .and_then(|()| File::open(&path)?.sync_all())
-                .inspect(|()| self.faults.synced(Synced::Directory(&path)))
+                .inspect(|()| self.faults.synced(SyncTarget::Directory(&path)))
                 .map_err(|error| StorageError::io("cannot sync directory", path, error))?;
         }
         Ok(())
@@ -156,7 +157,7 @@ impl LocalStore {
             }
             _ => {
                 // Only files that are in a bucket have a marker.
-                let _gone = fs::remove_file(self.marker(relative));
+                let _ignored = fs::remove_file(self.marker(relative));
                 if let Some(directory) = Path::new(relative).parent() {
                     self.remove_empty(directory);
                 }
@@ -168,9 +169,9 @@ impl LocalStore {
     /// Removes a directory below the root if it is empty, and then its empty parents. Nothing depends on it: a later
     /// start removes the remaining ones.
     fn remove_empty(&self, directory: &Path) {
-        let _no_file_begins = self.directories.lock();
-        let own_and_above = directory.ancestors();
-        for directory in own_and_above.take_while(|own| !own.as_os_str().is_empty()) {
+        let _guard = self.directories.lock();
+        let ancestors = directory.ancestors();
+        for directory in ancestors.take_while(|path| !path.as_os_str().is_empty()) {
             if fs::remove_dir(self.root.join(directory)).is_err() {
                 return;
             }
@@ -181,7 +182,7 @@ impl LocalStore {
     pub fn remove_empty_directories(&self) {
         let mut directories = vec![PathBuf::new()];
         while let Some(directory) = directories.pop() {
-            if directory.components().count() == DAY_PARTS {
+            if directory.components().count() == DAY_DIRECTORY_DEPTH {
                 self.remove_empty(&directory);
                 continue;
             }
@@ -194,29 +195,29 @@ impl LocalStore {
 
     /// The marker that stays on disk for a file that is in a bucket.
     fn marker(&self, relative: &str) -> PathBuf {
-        self.path(&format!("{relative}{AWAY}"))
+        self.path(&format!("{relative}{EVICTED_SUFFIX}"))
     }
 
     /// Records durably that files are in a bucket, whether they are also on this disk or not.
     ///
     /// # Errors
     /// When a marker cannot be written.
-    pub fn mark_away(&self, files: &[&str]) -> Result<()> {
+    pub fn write_eviction_markers(&self, files: &[&str]) -> Result<()> {
         for relative in files {
             let marker = self.marker(relative);
-            let _they_stay = self.directories.lock();
+            let _guard = self.directories.lock();
             let directory = marker.parent().map_or(Ok(()), fs::create_dir_all);
-            let made = directory.and_then(|()| File::create(&marker));
-            made.map_err(|error| StorageError::io("cannot create file", marker, error))?;
+            let created = directory.and_then(|()| File::create(&marker));
+            created.map_err(|error| StorageError::io("cannot create file", marker, error))?;
         }
         self.sync_directories(files.iter().copied())
     }
 
-    /// Removes the local copy of a file that [`LocalStore::mark_away`] has recorded as being in a bucket.
+    /// Removes the local copy of a file that [`LocalStore::write_eviction_markers`] has recorded as being in a bucket.
     ///
     /// # Errors
     /// When the file cannot be removed.
-    pub fn send_away(&self, relative: &str) -> Result<()> {
+    pub fn evict(&self, relative: &str) -> Result<()> {
         let path = self.path(relative);
         fs::remove_file(&path).map_err(|error| StorageError::io("cannot remove file", path, error))
     }
@@ -225,9 +226,9 @@ impl LocalStore {
     ///
     /// # Errors
     /// As [`LocalStore::list`].
-    pub fn away(&self) -> Result<HashSet<String>> {
+    pub fn evicted_files(&self) -> Result<HashSet<String>> {
         let listed = self.list()?.into_iter();
-        let marked = listed.filter_map(|path| Some(path.strip_suffix(AWAY)?.to_string()));
+        let marked = listed.filter_map(|path| Some(path.strip_suffix(EVICTED_SUFFIX)?.to_string()));
         Ok(marked.filter(|path| !self.path(path).exists()).collect())
     }
 
@@ -236,12 +237,12 @@ impl LocalStore {
     /// # Errors
     /// When a directory cannot be read.
     pub fn list(&self) -> Result<Vec<String>> {
-        let mut found = Vec::new();
+        let mut paths = Vec::new();
         let mut directories = vec![self.root.clone()];
         while let Some(directory) = directories.pop() {
-            let is_gone = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
+            let is_not_found = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
             let entries = match fs::read_dir(&directory) {
-                Err(error) if is_gone(&error) && directory != self.root => continue,
+                Err(error) if is_not_found(&error) && directory != self.root => continue,
                 Err(error) => {
                     return Err(StorageError::io("cannot list directory", directory, error));
                 }
@@ -254,11 +255,11 @@ impl LocalStore {
                 if path.is_dir() {
                     directories.push(path);
                 } else if let Ok(relative) = path.strip_prefix(&self.root) {
-                    found.push(relative.to_string_lossy().into_owned());
+                    paths.push(relative.to_string_lossy().into_owned());
                 }
             }
         }
-        Ok(found)
+        Ok(paths)
     }
 }
 
@@ -284,7 +285,7 @@ impl PendingFile {
     ///
     /// # Errors
     /// When the file cannot be created.
-    pub fn scratch(&self) -> Result<File> {
+    pub fn scratch_file(&self) -> Result<File> {
         // A crash between the two steps leaves an orphaned file, which the next start removes.
         let path = self.target.with_extension("scratch.parquet.tmp");
         let mut options = File::options();
@@ -303,7 +304,7 @@ impl PendingFile {
             .faults
             .before("file sync")
             .and_then(|()| file.sync_all())
-            .inspect(|()| self.faults.synced(Synced::File(&self.temporary)))
+            .inspect(|()| self.faults.synced(SyncTarget::File(&self.temporary)))
             .and_then(|()| self.faults.before("file rename"))
             .and_then(|()| fs::rename(&self.temporary, &self.target));
         result.map_err(|error| StorageError::io("cannot publish file", &self.target, error))
@@ -314,7 +315,7 @@ impl Drop for PendingFile {
     fn drop(&mut self) {
         // After a publish the temporary file is gone and this does nothing. If the removal fails, the next start
         // removes the orphaned file.
-        let _gone = fs::remove_file(&self.temporary);
+        let _ignored = fs::remove_file(&self.temporary);
     }
 }
 
@@ -324,9 +325,9 @@ mod tests {
 
     /// Counts directory syncs.
     #[derive(Default)]
-    struct Count(std::sync::atomic::AtomicUsize);
+    struct SyncCounter(std::sync::atomic::AtomicUsize);
 
-    impl FaultInjector for Count {
+    impl FaultInjector for SyncCounter {
         fn before(&self, effect: &'static str) -> io::Result<()> {
             if effect == "directory sync" {
                 self.0.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
@@ -336,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn directories_go_with_their_last_file_and_hold_up_no_other() {
+    fn empty_directory_removal_is_safe_with_concurrent_writes() {
         let root = tempfile::tempdir().unwrap();
         let store = LocalStore::open(root.path(), Arc::new(NoFaults)).unwrap();
         let write_and_remove = |writer: usize| {
@@ -360,29 +361,29 @@ mod tests {
         }
         fs::write(store.path("db/rp/n/kept"), "").unwrap();
         store.remove_empty_directories();
-        let left = [
+        let paths = [
             "db/rp/m",
             "db/rp/n/2024-01-01",
             "db/rp/n/kept",
             "lost+found",
         ];
-        let left = left.map(|name| store.path(name).exists());
-        assert_eq!(left, [false, false, true, true]);
+        let exists = paths.map(|name| store.path(name).exists());
+        assert_eq!(exists, [false, false, true, true]);
         assert_eq!(store.list().unwrap(), ["db/rp/n/kept"]);
     }
 
     #[test]
-    fn every_directory_up_to_the_root_is_synced_once_for_all_files() {
+    fn each_ancestor_directory_is_synced_once() {
         let root = tempfile::tempdir().unwrap();
-        let count = Arc::new(Count::default());
-        let store = LocalStore::open(root.path(), count.clone()).unwrap();
+        let counter = Arc::new(SyncCounter::default());
+        let store = LocalStore::open(root.path(), counter.clone()).unwrap();
         let names = ["01/1", "01/2", "02/3"].map(|name| format!("db/rp/m/2024-01-{name}.parquet"));
         for name in &names {
             let (pending, file) = store.create(name).unwrap();
             pending.publish(&file).unwrap();
             assert!(store.path(name).is_file());
         }
-        let synced = || count.0.swap(0, std::sync::atomic::Ordering::Relaxed);
+        let synced = || counter.0.swap(0, std::sync::atomic::Ordering::Relaxed);
         assert_eq!(synced(), 0);
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         store.sync_directories(names[..1].iter().copied()).unwrap();

@@ -8,14 +8,14 @@ use points::calendar::DAY_NS;
 
 use crate::catalog::record::TableName;
 
-const KEPT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+const ESCAPED_CHARS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 /// The longest part of a path that every file system accepts, with room for a suffix.
-const PART_BYTES_MAX: usize = 200;
+const MAX_COMPONENT_BYTES: usize = 200;
 
 /// The part of a path for the name of a database, policy or measurement.
 #[must_use]
 pub fn encode_name(name: &str) -> String {
-    let mut part = utf8_percent_encode(name, KEPT).to_string();
+    let mut part = utf8_percent_encode(name, ESCAPED_CHARS).to_string();
     // "." and ".." are invalid names for directories, and hidden ones are easily overlooked.
     if part.starts_with('.') {
         part.replace_range(0..1, "%2E");
@@ -23,9 +23,9 @@ pub fn encode_name(name: &str) -> String {
     if part.is_empty() {
         part.push_str("%00empty");
     }
-    if part.len() > PART_BYTES_MAX {
+    if part.len() > MAX_COMPONENT_BYTES {
         let digest = fnv1a(name.as_bytes());
-        let mut end = PART_BYTES_MAX - 20;
+        let mut end = MAX_COMPONENT_BYTES - 20;
         while part[..end].ends_with('%') || part[..end - 1].ends_with('%') {
             end -= 1;
         }
@@ -46,8 +46,8 @@ fn fnv1a(bytes: &[u8]) -> u64 {
 /// `{db}/{rp}/{measurement}/{YYYY-MM-DD}/{span}{id}.parquet`: the day on which the file's time begins, then its hour
 /// (`HH-`) if the file covers less than a day, or the number of days (`8d-`) if it covers more.
 #[must_use]
-pub fn path_of(table: &TableName, from_ns: i64, partition_ns: i64, id: u64) -> String {
-    let (year, month, day) = points::calendar::date_of_day(from_ns.div_euclid(DAY_NS));
+pub fn data_file_path(table: &TableName, from_ns: i64, partition_ns: i64, id: u64) -> String {
+    let (year, month, day) = points::calendar::date_from_days(from_ns.div_euclid(DAY_NS));
     let span = if partition_ns < DAY_NS {
         format!("{:02}-", from_ns.rem_euclid(DAY_NS) / 3_600_000_000_000)
     } else if partition_ns > DAY_NS {
@@ -65,7 +65,7 @@ pub fn path_of(table: &TableName, from_ns: i64, partition_ns: i64, id: u64) -> S
 
 /// The number of a file, from the end of its path.
 #[must_use]
-pub fn id_in(path: &str) -> Option<u64> {
+pub fn parse_file_id(path: &str) -> Option<u64> {
     let name = path.rsplit('/').next()?.strip_suffix(".parquet")?;
     name.rsplit('-').next()?.parse().ok()
 }
@@ -76,7 +76,7 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn no_two_names_share_a_path() {
+    fn distinct_names_get_distinct_paths() {
         let long = "x".repeat(5000);
         let longer = format!("{long}y");
         let names = [

@@ -11,18 +11,18 @@ use super::ReadAt;
 use crate::error::Result;
 
 /// The number of files that are kept open.
-const KEPT: NonZeroUsize = NonZeroUsize::new(64).expect("64 is not 0");
+const MAX_OPEN_FILES: NonZeroUsize = NonZeroUsize::new(64).expect("64 is not 0");
 
 /// Open files by their paths in the catalog, which are never reused.
-pub struct OpenFiles(Mutex<LruCache<String, Arc<dyn ReadAt>>>);
+pub struct OpenFileCache(Mutex<LruCache<String, Arc<dyn ReadAt>>>);
 
-impl Default for OpenFiles {
+impl Default for OpenFileCache {
     fn default() -> Self {
-        Self(Mutex::new(LruCache::new(KEPT)))
+        Self(Mutex::new(LruCache::new(MAX_OPEN_FILES)))
     }
 }
 
-impl OpenFiles {
+impl OpenFileCache {
     /// Returns a file, and opens it with `open` if necessary.
     ///
     /// # Errors
@@ -32,16 +32,16 @@ impl OpenFiles {
         path: &str,
         open: impl FnOnce() -> Result<Arc<dyn ReadAt>>,
     ) -> Result<Arc<dyn ReadAt>> {
-        if let Some(open) = self.0.lock().get(path) {
-            return Ok(open.clone());
+        if let Some(file) = self.0.lock().get(path) {
+            return Ok(file.clone());
         }
-        let open = open()?;
-        self.0.lock().put(path.to_owned(), open.clone());
-        Ok(open)
+        let file = open()?;
+        self.0.lock().put(path.to_owned(), file.clone());
+        Ok(file)
     }
 
     /// Closes a file once nobody reads it any more: until then the disk cannot free its bytes.
-    pub fn forget(&self, path: &str) {
+    pub fn remove(&self, path: &str) {
         self.0.lock().pop(path);
     }
 }
@@ -53,26 +53,26 @@ mod tests {
     use crate::files::LocalStore;
 
     #[test]
-    fn files_stay_open_until_they_are_forgotten_or_others_are_read() {
+    fn files_stay_open_until_removed_or_displaced() {
         let directory = tempfile::tempdir().unwrap();
         let store = LocalStore::open(directory.path(), Arc::new(NoFaults)).unwrap();
         let path = |number: usize| format!("{number}.parquet");
-        for number in 0..=KEPT.get() {
+        for number in 0..=MAX_OPEN_FILES.get() {
             std::fs::write(directory.path().join(path(number)), b"rows").unwrap();
         }
-        let open = OpenFiles::default();
+        let cache = OpenFileCache::default();
         let get = |number| {
             let path = path(number);
-            open.get(&path, || store.open_file(&path))
+            cache.get(&path, || store.open_file(&path))
         };
         let first = get(0).unwrap();
         std::fs::remove_file(directory.path().join(path(0))).unwrap();
         assert!(Arc::ptr_eq(&first, &get(0).unwrap()));
-        open.forget(&path(0));
+        cache.remove(&path(0));
         assert!(get(0).is_err(), "it is gone");
-        for number in 1..=KEPT.get() {
+        for number in 1..=MAX_OPEN_FILES.get() {
             get(number).unwrap();
         }
-        assert_eq!(open.0.lock().len(), KEPT.get());
+        assert_eq!(cache.0.lock().len(), MAX_OPEN_FILES.get());
     }
 }

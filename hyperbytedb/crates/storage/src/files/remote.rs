@@ -15,31 +15,31 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use super::ReadAt;
 use super::checksum::BLOCK_BYTES;
 
-static OPENED: AtomicU64 = AtomicU64::new(0);
+static NEXT_FILE_NUMBER: AtomicU64 = AtomicU64::new(0);
 
 /// The number of blocks that are fetched at once when a file is read sequentially.
-const AHEAD: usize = 8;
+const READ_AHEAD_BLOCKS: usize = 8;
 /// The maximum number of prefetches of this size over all files, since a reader that stops leaves some unused.
-const ASKED_MAX: usize = 4;
+const MAX_PREFETCHES: usize = 4;
 
 /// Prefetches, the oldest first.
-static ASKED: Mutex<VecDeque<Asked>> = Mutex::new(VecDeque::new());
+static PREFETCHES: Mutex<VecDeque<Prefetch>> = Mutex::new(VecDeque::new());
 
-struct Asked {
+struct Prefetch {
     /// The number of the open file.
     number: u64,
     blocks: Range<usize>,
-    answer: Answer,
+    response: PendingBytes,
 }
 
 /// The store of files that are no longer on this disk.
-pub trait Remote: Send + Sync {
+pub trait RemoteStore: Send + Sync {
     /// Requests `length` bytes of a file, by its path in the catalog. The transfer runs in the background.
-    fn ask(&self, path: &str, offset: u64, length: u64) -> Answer;
+    fn request_range(&self, path: &str, offset: u64, length: u64) -> PendingBytes;
 }
 
 /// Waits for requested bytes; fails if they do not arrive in time.
-pub type Answer = Box<dyn FnOnce() -> io::Result<Vec<u8>> + Send>;
+pub type PendingBytes = Box<dyn FnOnce() -> io::Result<Vec<u8>> + Send>;
 
 /// The properties of a file in a bucket.
 #[derive(Debug, Clone)]
@@ -53,66 +53,66 @@ pub struct RemoteEntry {
 
 /// A file in a bucket, with the blocks that have been read.
 pub struct RemoteFile {
-    remote: Arc<dyn Remote>,
+    remote: Arc<dyn RemoteStore>,
     entry: RemoteEntry,
     /// Unique among all files that are or were open.
     number: u64,
     /// The path of the complete file, and below it the path of its blocks until then.
-    place: PathBuf,
-    part: PathBuf,
+    final_path: PathBuf,
+    partial_path: PathBuf,
     file: File,
-    when_whole: Box<dyn Fn() + Send + Sync>,
-    blocks: Mutex<Blocks>,
+    on_complete: Box<dyn Fn() + Send + Sync>,
+    blocks: Mutex<BlockMap>,
     /// Wakes readers that wait for blocks fetched by others.
-    came: Condvar,
+    block_arrived: Condvar,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Block {
+enum BlockState {
     Missing,
     /// Somebody waits for the block and will write it.
-    Awaited,
-    Here,
+    InFlight,
+    Present,
 }
 
-struct Blocks {
-    states: Vec<Block>,
+struct BlockMap {
+    states: Vec<BlockState>,
     /// All blocks are here, and the file has its final path.
-    are_placed: bool,
+    is_complete: bool,
 }
 
 impl RemoteFile {
-    /// `place` is the path of the complete file; `when_whole` is called once it is there.
+    /// `final_path` is the path of the complete file; `on_complete` is called once it is there.
     ///
     /// # Errors
     /// When there is no disk space for the blocks.
     pub fn open(
-        remote: Arc<dyn Remote>,
+        remote: Arc<dyn RemoteStore>,
         entry: RemoteEntry,
-        place: &Path,
-        when_whole: Box<dyn Fn() + Send + Sync>,
+        final_path: &Path,
+        on_complete: Box<dyn Fn() + Send + Sync>,
     ) -> io::Result<Self> {
         // Other readers that have the file open keep their own blocks.
-        let number = OPENED.fetch_add(1, Ordering::Relaxed);
-        let part = place.with_extension(format!("parquet.{number}.part"));
+        let number = NEXT_FILE_NUMBER.fetch_add(1, Ordering::Relaxed);
+        let partial_path = final_path.with_extension(format!("parquet.{number}.part"));
         let mut options = File::options();
         let options = options.read(true).write(true).create(true).truncate(true);
-        let file = options.open(&part)?;
+        let file = options.open(&partial_path)?;
         file.set_len(entry.bytes)?;
         let count = entry.bytes.div_ceil(BLOCK_BYTES as u64) as usize;
         Ok(Self {
             remote,
             entry,
             number,
-            place: place.to_path_buf(),
-            part,
+            final_path: final_path.to_path_buf(),
+            partial_path,
             file,
-            when_whole,
-            blocks: Mutex::new(Blocks {
-                states: vec![Block::Missing; count],
-                are_placed: false,
+            on_complete,
+            blocks: Mutex::new(BlockMap {
+                states: vec![BlockState::Missing; count],
+                is_complete: false,
             }),
-            came: Condvar::new(),
+            block_arrived: Condvar::new(),
         })
     }
 
@@ -120,7 +120,7 @@ impl RemoteFile {
     ///
     /// # Errors
     /// When a block cannot be fetched or is corrupt.
-    pub fn complete(&self) -> io::Result<()> {
+    pub fn fetch_all(&self) -> io::Result<()> {
         self.fetch(0, self.entry.bytes)
     }
 
@@ -129,83 +129,116 @@ impl RemoteFile {
         let size = BLOCK_BYTES as u64;
         let mut blocks = self.blocks.lock();
         let end = ((offset + length).div_ceil(size) as usize).min(blocks.states.len());
-        let mut at = (offset / size) as usize;
-        while at < end {
-            match blocks.states[at] {
-                Block::Here => at += 1,
-                Block::Awaited => self.came.wait(&mut blocks),
-                Block::Missing => {
-                    let (range, answer, was_asked) = self.next(&mut blocks, at, end);
-                    let written = MutexGuard::unlocked(&mut blocks, || self.write(&range, answer));
+        let mut index = (offset / size) as usize;
+        while index < end {
+            match blocks.states[index] {
+                BlockState::Present => index += 1,
+                BlockState::InFlight => self.block_arrived.wait(&mut blocks),
+                BlockState::Missing => {
+                    let (range, response, was_prefetched) =
+                        self.next_request(&mut blocks, index, end);
+                    let written =
+                        MutexGuard::unlocked(&mut blocks, || self.write(&range, response));
                     let state = match written {
-                        Ok(()) => Block::Here,
-                        Err(_) => Block::Missing,
+                        Ok(()) => BlockState::Present,
+                        Err(_) => BlockState::Missing,
                     };
                     blocks.states[range].fill(state);
-                    self.came.notify_all();
+                    self.block_arrived.notify_all();
                     // The failure of a prefetch may be long past, so the block is requested again.
-                    if !was_asked {
+                    if !was_prefetched {
                         written?;
                     }
                 }
             }
         }
-        if !blocks.are_placed && blocks.states.iter().all(|state| *state == Block::Here) {
-            fs::rename(&self.part, &self.place)?;
-            blocks.are_placed = true;
-            (self.when_whole)();
+        if !blocks.is_complete
+            && blocks
+                .states
+                .iter()
+                .all(|state| *state == BlockState::Present)
+        {
+            fs::rename(&self.partial_path, &self.final_path)?;
+            blocks.is_complete = true;
+            (self.on_complete)();
         }
         Ok(())
     }
 
-    /// The blocks to wait for from `at` on, of which those up to `end` are needed. A reader that has read the previous
+    /// The blocks to wait for from `index` on, of which those up to `end` are needed. A reader that has read the previous
     /// blocks probably continues, so the next ones are requested, too. The flag tells whether the blocks had been
     /// prefetched.
-    fn next(&self, blocks: &mut Blocks, at: usize, end: usize) -> (Range<usize>, Answer, bool) {
-        let mut all = ASKED.lock();
-        let has = |asked: &Asked, at| asked.number == self.number && asked.blocks.contains(&at);
-        let asked = all.iter().position(|asked| has(asked, at));
-        let asked = asked.and_then(|asked| all.remove(asked));
-        let was_asked = asked.is_some();
-        let is_here = |states: &[Block]| states.iter().all(|state| *state == Block::Here);
-        let (range, answer) = match asked {
-            Some(asked) => (asked.blocks, asked.answer),
+    fn next_request(
+        &self,
+        blocks: &mut BlockMap,
+        index: usize,
+        end: usize,
+    ) -> (Range<usize>, PendingBytes, bool) {
+        let mut prefetches = PREFETCHES.lock();
+        let covers = |prefetch: &Prefetch, index| {
+            prefetch.number == self.number && prefetch.blocks.contains(&index)
+        };
+        let prefetch = prefetches
+            .iter()
+            .position(|prefetch| covers(prefetch, index));
+        let prefetch = prefetch.and_then(|position| prefetches.remove(position));
+        let was_prefetched = prefetch.is_some();
+        let are_present =
+            |states: &[BlockState]| states.iter().all(|state| *state == BlockState::Present);
+        let (range, response) = match prefetch {
+            Some(prefetch) => (prefetch.blocks, prefetch.response),
             None => {
-                let reads_on = at > 0 && is_here(&blocks.states[at - 1..at]);
-                let wanted = if reads_on { at + AHEAD } else { end };
-                self.ask(blocks, at, wanted)
+                let is_sequential = index > 0 && are_present(&blocks.states[index - 1..index]);
+                let request_end = if is_sequential {
+                    index + READ_AHEAD_BLOCKS
+                } else {
+                    end
+                };
+                self.request_blocks(blocks, index, request_end)
             }
         };
-        blocks.states[range.clone()].fill(Block::Awaited);
-        let reads_far = at >= AHEAD && is_here(&blocks.states[at - AHEAD..at]);
-        let is_next_missing = blocks.states.get(range.end) == Some(&Block::Missing);
-        if reads_far && is_next_missing && !all.iter().any(|asked| has(asked, range.end)) {
-            if all.len() == ASKED_MAX {
-                all.pop_front();
+        blocks.states[range.clone()].fill(BlockState::InFlight);
+        let is_long_scan = index >= READ_AHEAD_BLOCKS
+            && are_present(&blocks.states[index - READ_AHEAD_BLOCKS..index]);
+        let is_next_missing = blocks.states.get(range.end) == Some(&BlockState::Missing);
+        if is_long_scan
+            && is_next_missing
+            && !prefetches
+                .iter()
+                .any(|prefetch| covers(prefetch, range.end))
+        {
+            if prefetches.len() == MAX_PREFETCHES {
+                prefetches.pop_front();
             }
-            let (blocks, answer) = self.ask(blocks, range.end, range.end + AHEAD);
-            all.push_back(Asked {
+            let (blocks, response) =
+                self.request_blocks(blocks, range.end, range.end + READ_AHEAD_BLOCKS);
+            prefetches.push_back(Prefetch {
                 number: self.number,
                 blocks,
-                answer,
+                response,
             });
         }
-        (range, answer, was_asked)
+        (range, response, was_prefetched)
     }
 
-    /// Requests the missing blocks from `from` on, not beyond `to`, and at most [`AHEAD`] of them.
-    fn ask(&self, blocks: &Blocks, from: usize, to: usize) -> (Range<usize>, Answer) {
-        let last = to.min(from + AHEAD).min(blocks.states.len());
+    /// Requests the missing blocks from `from` on, not beyond `to`, and at most [`READ_AHEAD_BLOCKS`] of them.
+    fn request_blocks(
+        &self,
+        blocks: &BlockMap,
+        from: usize,
+        to: usize,
+    ) -> (Range<usize>, PendingBytes) {
+        let last = to.min(from + READ_AHEAD_BLOCKS).min(blocks.states.len());
         let missing = blocks.states[from..last].iter();
-        let missing = missing.take_while(|state| **state == Block::Missing);
+        let missing = missing.take_while(|state| **state == BlockState::Missing);
         let range = from..from + missing.count();
-        let (offset, length) = self.bytes_of(&range);
-        let answer = self.remote.ask(&self.entry.path, offset, length);
-        (range, answer)
+        let (offset, length) = self.byte_range(&range);
+        let response = self.remote.request_range(&self.entry.path, offset, length);
+        (range, response)
     }
 
     /// The offset and length of blocks in bytes.
-    fn bytes_of(&self, blocks: &Range<usize>) -> (u64, u64) {
+    fn byte_range(&self, blocks: &Range<usize>) -> (u64, u64) {
         let size = BLOCK_BYTES as u64;
         let offset = blocks.start as u64 * size;
         (
@@ -215,15 +248,15 @@ impl RemoteFile {
     }
 
     /// Waits for blocks and writes them if their checksums match.
-    fn write(&self, blocks: &Range<usize>, answer: Answer) -> io::Result<()> {
-        let (offset, length) = self.bytes_of(blocks);
-        let bytes = answer()?;
-        let is_right = |(at, block): (usize, &[u8])| {
-            let expected = self.entry.crc32c.get(blocks.start + at);
+    fn write(&self, blocks: &Range<usize>, response: PendingBytes) -> io::Result<()> {
+        let (offset, length) = self.byte_range(blocks);
+        let bytes = response()?;
+        let is_valid = |(index, block): (usize, &[u8])| {
+            let expected = self.entry.crc32c.get(blocks.start + index);
             expected.is_none_or(|sum| *sum == crc32c::crc32c(block))
         };
         let mut parts = bytes.chunks(BLOCK_BYTES).enumerate();
-        if bytes.len() as u64 != length || !parts.all(is_right) {
+        if bytes.len() as u64 != length || !parts.all(is_valid) {
             let message = format!(
                 "the copy of {} in the bucket has a checksum or length mismatch between bytes {offset} and {}",
                 self.entry.path,
@@ -248,9 +281,11 @@ impl ReadAt for RemoteFile {
 
 impl Drop for RemoteFile {
     fn drop(&mut self) {
-        ASKED.lock().retain(|asked| asked.number != self.number);
+        PREFETCHES
+            .lock()
+            .retain(|prefetch| prefetch.number != self.number);
         // A complete file has no separate blocks any more.
-        let _gone = fs::remove_file(&self.part);
+        let _ignored = fs::remove_file(&self.partial_path);
     }
 }
 
@@ -261,15 +296,15 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct Bytes {
+    struct MockRemote {
         bytes: Vec<u8>,
-        asked: Mutex<Vec<(u64, u64)>>,
+        requests: Mutex<Vec<(u64, u64)>>,
         fails: AtomicBool,
     }
 
-    impl Remote for Bytes {
-        fn ask(&self, _path: &str, offset: u64, length: u64) -> Answer {
-            self.asked.lock().push((offset, length));
+    impl RemoteStore for MockRemote {
+        fn request_range(&self, _path: &str, offset: u64, length: u64) -> PendingBytes {
+            self.requests.lock().push((offset, length));
             if self.fails.load(Ordering::Relaxed) {
                 return Box::new(|| Err(io::ErrorKind::TimedOut.into()));
             }
@@ -280,20 +315,20 @@ mod tests {
 
     const MIB: u64 = BLOCK_BYTES as u64;
 
-    fn opened(directory: &Path, length: u64) -> (Arc<Bytes>, RemoteFile) {
-        let bytes: Vec<u8> = (0..length).map(|at| (at * 7 % 251) as u8).collect();
+    fn open_file(directory: &Path, length: u64) -> (Arc<MockRemote>, RemoteFile) {
+        let bytes: Vec<u8> = (0..length).map(|index| (index * 7 % 251) as u8).collect();
         let entry = RemoteEntry {
             path: "d/1.parquet".into(),
             bytes: length,
             crc32c: bytes.chunks(BLOCK_BYTES).map(crc32c::crc32c).collect(),
         };
-        let bytes = Arc::new(Bytes {
+        let remote = Arc::new(MockRemote {
             bytes,
-            ..Bytes::default()
+            ..MockRemote::default()
         });
-        let place = directory.join("1.parquet");
-        let file = RemoteFile::open(bytes.clone(), entry, &place, Box::new(|| ())).unwrap();
-        (bytes, file)
+        let path = directory.join("1.parquet");
+        let file = RemoteFile::open(remote.clone(), entry, &path, Box::new(|| ())).unwrap();
+        (remote, file)
     }
 
     fn read(file: &RemoteFile, offset: u64, length: usize) -> io::Result<Vec<u8>> {
@@ -302,86 +337,92 @@ mod tests {
     }
 
     #[test]
-    fn blocks_are_fetched_once_and_more_of_them_when_a_file_is_read_on() {
+    fn blocks_are_fetched_once_with_sequential_read_ahead() {
         let directory = tempfile::tempdir().unwrap();
-        let (bytes, file) = opened(directory.path(), 20 * MIB + 5);
+        let (remote, file) = open_file(directory.path(), 20 * MIB + 5);
         let tail = read(&file, 20 * MIB, 5).unwrap();
-        assert_eq!(tail, bytes.bytes[20 * BLOCK_BYTES..]);
+        assert_eq!(tail, remote.bytes[20 * BLOCK_BYTES..]);
         let across = read(&file, 3 * MIB - 1, 2).unwrap();
-        assert_eq!(across, bytes.bytes[3 * BLOCK_BYTES - 1..][..2]);
+        assert_eq!(across, remote.bytes[3 * BLOCK_BYTES - 1..][..2]);
         read(&file, 2 * MIB, 7).unwrap();
         read(&file, 4 * MIB, 7).unwrap();
         read(&file, 11 * MIB, 7).unwrap();
-        let asked = std::mem::take(&mut *bytes.asked.lock());
+        let requests = std::mem::take(&mut *remote.requests.lock());
         assert_eq!(
-            asked,
+            requests,
             [(20 * MIB, 5), (2 * MIB, 2 * MIB), (4 * MIB, 8 * MIB)]
         );
-        let whole = directory.path().join("1.parquet");
-        assert!(!whole.exists());
-        file.complete().unwrap();
-        assert_eq!(fs::read(&whole).unwrap(), bytes.bytes);
+        let final_path = directory.path().join("1.parquet");
+        assert!(!final_path.exists());
+        file.fetch_all().unwrap();
+        assert_eq!(fs::read(&final_path).unwrap(), remote.bytes);
         drop(file);
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
     }
 
     /// The tests run one after the other, since all files share the prefetches.
     #[test]
-    fn what_follows_is_asked_for_before_it_is_needed() {
-        it_is_asked_for_once();
-        what_nobody_came_for_is_bounded_and_its_failure_harms_nobody();
+    fn sequential_reads_prefetch_blocks() {
+        check_blocks_are_requested_once();
+        check_prefetches_are_bounded_and_failures_retried();
     }
 
-    fn it_is_asked_for_once() {
+    fn check_blocks_are_requested_once() {
         let directory = tempfile::tempdir().unwrap();
-        let (bytes, file) = opened(directory.path(), 40 * MIB);
+        let (remote, file) = open_file(directory.path(), 40 * MIB);
         std::thread::scope(|scope| {
             for _ in 0..4 {
                 scope.spawn(|| {
                     for block in 0..25 {
                         let read = read(&file, block * MIB, 7).unwrap();
-                        assert_eq!(read, bytes.bytes[block as usize * BLOCK_BYTES..][..7]);
+                        assert_eq!(read, remote.bytes[block as usize * BLOCK_BYTES..][..7]);
                     }
                 });
             }
         });
         let parts = [(0, 1), (1, 8), (9, 8), (17, 8), (25, 8)];
         let parts = parts.map(|(from, length)| (from * MIB, length * MIB));
-        assert_eq!(*bytes.asked.lock(), parts);
+        assert_eq!(*remote.requests.lock(), parts);
     }
 
-    fn what_nobody_came_for_is_bounded_and_its_failure_harms_nobody() {
+    fn check_prefetches_are_bounded_and_failures_retried() {
         let directories: Vec<_> = (0..6).map(|_| tempfile::tempdir().unwrap()).collect();
-        let opened = directories.iter().map(|own| opened(own.path(), 40 * MIB));
+        let opened = directories
+            .iter()
+            .map(|directory| open_file(directory.path(), 40 * MIB));
         let files: Vec<_> = opened.collect();
-        for (bytes, file) in &files {
+        for (remote, file) in &files {
             for block in 0..9 {
                 read(file, block * MIB, 7).unwrap();
             }
-            bytes.fails.store(true, Ordering::Relaxed);
+            remote.fails.store(true, Ordering::Relaxed);
             // This read also requests the blocks from 17 on.
             read(file, 9 * MIB, 7).unwrap_err();
-            bytes.fails.store(false, Ordering::Relaxed);
-            assert!(ASKED.lock().len() <= ASKED_MAX);
+            remote.fails.store(false, Ordering::Relaxed);
+            assert!(PREFETCHES.lock().len() <= MAX_PREFETCHES);
         }
-        for (bytes, file) in &files {
+        for (remote, file) in &files {
             let read = read(file, 17 * MIB, 7).unwrap();
-            assert_eq!(read, bytes.bytes[17 * BLOCK_BYTES..][..7]);
+            assert_eq!(read, remote.bytes[17 * BLOCK_BYTES..][..7]);
         }
         let numbers: Vec<u64> = files.iter().map(|(_, file)| file.number).collect();
         drop(files);
-        let asked = ASKED.lock();
-        assert!(!asked.iter().any(|asked| numbers.contains(&asked.number)));
+        let prefetches = PREFETCHES.lock();
+        assert!(
+            !prefetches
+                .iter()
+                .any(|prefetch| numbers.contains(&prefetch.number))
+        );
     }
 
     #[test]
-    fn what_is_not_what_was_written_is_not_handed_on() {
+    fn remote_read_rejects_bad_checksum() {
         let directory = tempfile::tempdir().unwrap();
-        let (bytes, mut file) = opened(directory.path(), 2 * MIB);
+        let (remote, mut file) = open_file(directory.path(), 2 * MIB);
         file.entry.crc32c[1] ^= 1;
-        assert_eq!(read(&file, 0, 3).unwrap(), bytes.bytes[..3]);
-        let refused = read(&file, MIB, 3).unwrap_err();
-        assert!(refused.to_string().contains("d/1.parquet"), "{refused}");
+        assert_eq!(read(&file, 0, 3).unwrap(), remote.bytes[..3]);
+        let error = read(&file, MIB, 3).unwrap_err();
+        assert!(error.to_string().contains("d/1.parquet"), "{error}");
         drop(file);
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
     }

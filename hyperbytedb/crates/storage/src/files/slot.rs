@@ -17,7 +17,7 @@ impl Slot {
     /// The narrowest slot that contains a range of time, both ends included. If none does, the widest slot with its
     /// start.
     #[must_use]
-    pub fn of((min_time, max_time): (i64, i64), partition_ns: i64) -> Self {
+    pub fn containing((min_time, max_time): (i64, i64), partition_ns: i64) -> Self {
         let mut slot = Slot { level: 0, index: 0 };
         for level in 0..LEVELS {
             slot.level = level;
@@ -64,18 +64,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_in_the_narrowest_slot_that_holds_them() {
-        let of = |min, max| {
-            let slot = Slot::of((min, max), 100);
+    fn time_range_maps_to_narrowest_slot() {
+        let slot_for = |min, max| {
+            let slot = Slot::containing((min, max), 100);
             assert!(slot.start(100) <= min);
             (slot.level, slot.index, slot.end(100) >= max)
         };
-        assert_eq!(of(100, 199), (0, 1, true));
-        assert_eq!(of(199, 200), (1, 0, true));
-        assert_eq!(of(799, 800), (2, 0, true));
-        assert_eq!(of(-100, -1), (0, -1, true));
-        assert_eq!(of(-1, 0), (5, -1, false));
-        assert_eq!(of(i64::MIN, i64::MAX).0, 5);
+        assert_eq!(slot_for(100, 199), (0, 1, true));
+        assert_eq!(slot_for(199, 200), (1, 0, true));
+        assert_eq!(slot_for(799, 800), (2, 0, true));
+        assert_eq!(slot_for(-100, -1), (0, -1, true));
+        assert_eq!(slot_for(-1, 0), (5, -1, false));
+        assert_eq!(slot_for(i64::MIN, i64::MAX).0, 5);
         let slot = Slot {
             level: 0,
             index: -9,

@@ -6,8 +6,8 @@ use crate::catalog::file::FileEntry;
 use crate::catalog::{CatalogTransaction, TableRecord};
 use crate::clock::Version;
 use crate::error::Result;
-use crate::faults::Rule;
-use crate::flush::freeze::{Frozen, LogState};
+use crate::faults::Invariant;
+use crate::flush::freeze::{FrozenTable, WalState};
 use crate::series::SeriesId;
 use crate::state::EngineState;
 use crate::table::Table;
@@ -15,7 +15,7 @@ use crate::table::schema::Schema;
 use crate::table::tombstone::DatabaseTombstone;
 
 /// The number of new series in one flush from which on the catalog is asked to free its memory.
-const SERIES_MANY: usize = 32_768;
+const RELEASE_MEMORY_SERIES_THRESHOLD: usize = 32_768;
 
 /// The maximum size of new series in the transaction, in bytes. More are written ahead of it in parts, since RocksDB
 /// holds a whole batch in memory twice, and keeps that memory.
@@ -30,38 +30,38 @@ fn add_series(
     table: &Table,
 ) -> Result<usize> {
     let inner = table.read();
-    for id in inner.series.persisted..inner.series.ids_given() {
+    for id in inner.series.persisted..inner.series.issued_ids() {
         let id = id as SeriesId;
         if inner.series.is_live(id) {
-            changes.series(&table.stored, inner.series.key(id));
+            changes.series(&table.stored_name, inner.series.key(id));
         }
         if changes.bytes() >= SERIES_BATCH_BYTES {
             state.catalog.prepare(std::mem::take(changes))?;
         }
     }
-    Ok(inner.series.ids_given())
+    Ok(inner.series.issued_ids())
 }
 
 /// Commits the files, their series and columns, and the position in one transaction.
 pub(crate) fn commit(
     state: &EngineState,
-    log: &LogState,
-    written: &[(Frozen, Vec<FileEntry>)],
+    wal_state: &WalState,
+    written: &[(FrozenTable, Vec<FileEntry>)],
 ) -> Result<()> {
     // Under this lock no table can be dropped between the check and the commit.
-    let position = log.position;
+    let position = wal_state.position;
     let mut positions = state.positions.lock();
     let mut changes = CatalogTransaction::default();
     let mut persisted: Vec<usize> = Vec::with_capacity(written.len());
     let mut new_series = 0;
     for (frozen, _) in written {
-        let mut ids_given = 0;
+        let mut id_count = 0;
         if !frozen.table.is_dropped() {
-            let before = frozen.table.read().series.persisted;
-            ids_given = add_series(state, &mut changes, &frozen.table)?;
-            new_series += ids_given - before;
+            let persisted_count = frozen.table.read().series.persisted;
+            id_count = add_series(state, &mut changes, &frozen.table)?;
+            new_series += id_count - persisted_count;
         }
-        persisted.push(ids_given);
+        persisted.push(id_count);
     }
     for (frozen, files) in written {
         let table = &frozen.table;
@@ -69,30 +69,30 @@ pub(crate) fn commit(
             continue;
         }
         let columns = table.read().recorded_columns();
-        changes.table(&table.stored, &TableRecord { columns });
-        changes.replace_files(&table.stored, std::iter::empty(), files.iter());
+        changes.table(&table.stored_name, &TableRecord { columns });
+        changes.replace_files(&table.stored_name, std::iter::empty(), files.iter());
     }
     changes.position(&state.position_record(position));
-    if !log.watermarks.is_empty() {
-        changes.watermarks(&log.watermarks);
+    if !wal_state.watermarks.is_empty() {
+        changes.watermarks(&wal_state.watermarks);
     }
     state.catalog.commit(changes)?;
     positions.flushed = position;
     for ((frozen, files), persisted) in written.iter().zip(persisted) {
         if frozen.table.is_dropped() {
             for file in files {
-                state.handle_of(file.clone()).mark_obsolete();
+                state.new_file_handle(file.clone()).mark_obsolete();
             }
             continue;
         }
         publish(state, &frozen.table, files, persisted);
     }
-    forget_tombstones(state, position, log.purged_below)?;
+    remove_obsolete_tombstones(state, position, wal_state.purged_below)?;
     drop(positions);
     for (frozen, _) in written {
         frozen.table.free_keys();
     }
-    if new_series >= SERIES_MANY {
+    if new_series >= RELEASE_MEMORY_SERIES_THRESHOLD {
         state.catalog.release_memory()?;
     }
     Ok(())
@@ -104,24 +104,28 @@ fn publish(state: &EngineState, table: &Table, files: &[FileEntry], persisted: u
         crate::metrics::file_written(file.bytes, file.rows);
     }
     let now_ms = state.clock.now_ms();
-    let handles = files.iter().map(|file| state.handle_of(file.clone()));
+    let handles = files.iter().map(|file| state.new_file_handle(file.clone()));
     let handles = handles.inspect(|file| file.set_flushed_ms(now_ms));
     let handles = handles.collect();
     let mut inner = table.write();
-    let before = inner.unflushed_bytes();
+    let bytes_before = inner.unflushed_bytes();
     inner.forget_frozen();
     inner.replace_files(&[], handles);
     inner.series.persisted = persisted;
     inner.schema_changed = false;
-    state.count_bytes(before, inner.unflushed_bytes());
+    state.adjust_unflushed_bytes(bytes_before, inner.unflushed_bytes());
 }
 
 /// Forgets tombstones that can hide nothing any more: all older points have left the WAL, memory and files. Where other
 /// nodes may send older points, tombstones stay until all nodes have agreed that none will. They also stay for as long
 /// as a migration may copy such points.
-fn forget_tombstones(state: &EngineState, position: u64, purged_below: Version) -> Result<()> {
-    let forgets_early = Rule::DeletesOutliveLog.is_broken_by(&*state.faults);
-    let mut forgotten: BTreeMap<String, Vec<u64>> = BTreeMap::new();
+fn remove_obsolete_tombstones(
+    state: &EngineState,
+    position: u64,
+    purged_below: Version,
+) -> Result<()> {
+    let removes_early = Invariant::TombstonesOutliveWal.is_broken_by(&*state.faults);
+    let mut obsolete: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     let mut changes = CatalogTransaction::default();
     {
         let schema = state.schema.read();
@@ -130,26 +134,28 @@ fn forget_tombstones(state: &EngineState, position: u64, purged_below: Version) 
             return Ok(());
         }
         for database in schema.stored_names() {
-            let stones = schema.tombstones(database).iter();
-            let stones = stones.filter(|stone| {
-                stone.is_settled()
-                    && stone.tombstone.version < purged_below
-                    && (stone.tombstone.log_position <= position || forgets_early)
-                    && !meets_a_file(&schema, database, stone)
+            let tombstones = schema.tombstones(database).iter();
+            let tombstones = tombstones.filter(|tombstone| {
+                tombstone.is_index_cleaned()
+                    && tombstone.tombstone.version < purged_below
+                    && (tombstone.tombstone.wal_position <= position || removes_early)
+                    && !affects_any_file(&schema, database, tombstone)
             });
-            let seqs: Vec<u64> = stones
-                .inspect(|stone| forget_columns(&schema, database, stone, &mut changes))
-                .map(|stone| stone.tombstone.seq)
+            let seqs: Vec<u64> = tombstones
+                .inspect(|tombstone| {
+                    remove_dropped_columns(&schema, database, tombstone, &mut changes)
+                })
+                .map(|tombstone| tombstone.tombstone.seq)
                 .collect();
             if !seqs.is_empty() {
-                forgotten.insert(database.to_string(), seqs);
+                obsolete.insert(database.to_string(), seqs);
             }
         }
     }
-    if forgotten.is_empty() {
+    if obsolete.is_empty() {
         return Ok(());
     }
-    for (database, seqs) in &forgotten {
+    for (database, seqs) in &obsolete {
         for seq in seqs {
             changes.remove_tombstone(database, *seq);
         }
@@ -157,7 +163,7 @@ fn forget_tombstones(state: &EngineState, position: u64, purged_below: Version) 
     // If a crash loses this change, tombstones remain that hide nothing.
     state.catalog.prepare(changes)?;
     let mut schema = state.schema.write();
-    for (database, seqs) in &forgotten {
+    for (database, seqs) in &obsolete {
         schema.forget_tombstones(database, seqs);
     }
     Ok(())
@@ -165,26 +171,29 @@ fn forget_tombstones(state: &EngineState, position: u64, purged_below: Version) 
 
 /// Removes the columns of dropped fields from the catalog: without the tombstone, the next start could not tell that
 /// they were dropped.
-fn forget_columns(
+fn remove_dropped_columns(
     schema: &Schema,
     database: &str,
-    stone: &DatabaseTombstone,
+    tombstone: &DatabaseTombstone,
     changes: &mut CatalogTransaction,
 ) {
-    if stone.fields().is_none() && !stone.tombstone.is_replacement() {
+    if tombstone.fields().is_none() && !tombstone.tombstone.is_replacement() {
         return;
     }
-    for table in schema.concerned(database, stone) {
+    for table in schema.affected_tables(database, tombstone) {
         let columns = table.read().recorded_columns();
-        changes.table(&table.stored, &TableRecord { columns });
+        changes.table(&table.stored_name, &TableRecord { columns });
     }
 }
 
 /// Returns true if a file may contain points that the tombstone hides.
-fn meets_a_file(schema: &Schema, database: &str, stone: &DatabaseTombstone) -> bool {
-    let tables = schema.concerned(database, stone);
+fn affects_any_file(schema: &Schema, database: &str, tombstone: &DatabaseTombstone) -> bool {
+    let tables = schema.affected_tables(database, tombstone);
     tables.iter().any(|table| {
         let inner = table.read();
-        inner.files.iter().any(|file| stone.concerns_file(file))
+        inner
+            .files
+            .iter()
+            .any(|file| tombstone.applies_to_file(file))
     })
 }

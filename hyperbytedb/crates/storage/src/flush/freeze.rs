@@ -9,13 +9,13 @@ use crate::table::Table;
 use crate::wal::Watermarks;
 
 /// A table whose runs are being flushed.
-pub(crate) struct Frozen {
+pub(crate) struct FrozenTable {
     pub table: Arc<Table>,
     pub runs: Vec<SortedRun>,
 }
 
 /// The state of the WAL at the moment of a freeze.
-pub(crate) struct LogState {
+pub(crate) struct WalState {
     pub position: u64,
     /// The positions up to which other nodes' WALs had been applied here then.
     pub watermarks: Watermarks,
@@ -24,22 +24,23 @@ pub(crate) struct LogState {
 }
 
 /// Freezes all memtables at one position of the WAL, including runs left from an earlier, failed flush.
-pub(crate) fn freeze(state: &EngineState) -> (LogState, Vec<Frozen>) {
+pub(crate) fn freeze(state: &EngineState) -> (WalState, Vec<FrozenTable>) {
     let positions = state.positions.lock();
-    *state.flush.oldest.lock() = None;
+    *state.flush.oldest_unflushed.lock() = None;
     let tables = state.tables();
     let mut frozen = Vec::new();
     for table in tables {
         let mut inner = table.write();
         inner.freeze();
-        let has_schema = inner.schema_changed || inner.series.persisted < inner.series.ids_given();
-        if !inner.frozen.is_empty() || has_schema {
+        let has_schema_changes =
+            inner.schema_changed || inner.series.persisted < inner.series.issued_ids();
+        if !inner.frozen.is_empty() || has_schema_changes {
             let runs = inner.frozen.clone();
             drop(inner);
-            frozen.push(Frozen { table, runs });
+            frozen.push(FrozenTable { table, runs });
         }
     }
-    let log = LogState {
+    let wal_state = WalState {
         position: positions.visible,
         watermarks: state.replication.watermarks.lock().clone(),
         purged_below: match state.config.layout.keep_versions {
@@ -47,5 +48,5 @@ pub(crate) fn freeze(state: &EngineState) -> (LogState, Vec<Frozen>) {
             false => Version(u64::MAX),
         },
     };
-    (log, frozen)
+    (wal_state, frozen)
 }

@@ -18,14 +18,14 @@ pub(crate) fn merge_loop(state: &EngineState, tables: &Receiver<Option<Arc<Table
 /// Merges the runs of a table until no tier is full.
 pub(crate) fn merge_table(state: &EngineState, table: &Table) {
     loop {
-        let mergeable = table.read().memtable.mergeable();
+        let mergeable = table.read().memtable.mergeable_runs();
         let Some(runs) = mergeable else {
             return;
         };
         let merged = merge_runs(&runs);
         let mut inner = table.write();
-        let before = inner.memtable.bytes();
+        let bytes_before = inner.memtable.bytes();
         inner.memtable.replace(&runs, merged);
-        state.count_bytes(before, inner.memtable.bytes());
+        state.adjust_unflushed_bytes(bytes_before, inner.memtable.bytes());
     }
 }

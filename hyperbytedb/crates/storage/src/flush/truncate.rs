@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use crate::error::Result;
-use crate::state::{EngineState, OwnFeed};
+use crate::state::{EngineState, ReplicationSource};
 
 const NS_PER_MS: i64 = 1_000_000;
 
@@ -14,11 +14,11 @@ const NS_PER_MS: i64 = 1_000_000;
 /// When the WAL cannot be read or truncated.
 pub(crate) fn truncate(state: &EngineState) -> Result<()> {
     let flushed = state.positions.lock().flushed;
-    let through = match &state.replication.feed {
+    let through = match &state.replication.source {
         None => flushed,
-        Some(feed) => {
-            let acknowledged = feed.acknowledged.load(Ordering::Acquire);
-            let excess = excess(state, feed)?.min(flushed);
+        Some(stream) => {
+            let acknowledged = stream.acknowledged.load(Ordering::Acquire);
+            let excess = forced_truncation_position(state, stream)?.min(flushed);
             if excess > acknowledged {
                 tracing::error!(
                     acknowledged,
@@ -34,17 +34,19 @@ pub(crate) fn truncate(state: &EngineState) -> Result<()> {
     state.wal.truncate(through)?;
     let mut positions = state.positions.lock();
     positions.truncated = positions.truncated.max(through);
-    state.watched.send_replace(*positions);
+    state.positions_sender.send_replace(*positions);
     Ok(())
 }
 
 /// The position up to which these limits alone require truncation. A lack of disk space counts as a limit, too.
-fn excess(state: &EngineState, feed: &OwnFeed) -> Result<u64> {
+fn forced_truncation_position(state: &EngineState, stream: &ReplicationSource) -> Result<u64> {
     let now_millis = u64::try_from(state.clock.now_ns() / NS_PER_MS).unwrap_or(0);
-    let age = u64::try_from(feed.config.retain_age_max.as_millis()).unwrap_or(u64::MAX);
-    let bytes_max = match state.disks.is_short() {
+    let age = u64::try_from(stream.config.retain_age_max.as_millis()).unwrap_or(u64::MAX);
+    let bytes_max = match state.disks.is_low_on_space() {
         true => 0,
-        false => feed.config.retain_bytes_max,
+        false => stream.config.retain_bytes_max,
     };
-    state.wal.excess(bytes_max, now_millis.saturating_sub(age))
+    state
+        .wal
+        .truncation_point(bytes_max, now_millis.saturating_sub(age))
 }

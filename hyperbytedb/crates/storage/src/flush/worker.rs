@@ -7,30 +7,30 @@ use crate::flush::flush_all;
 use crate::state::EngineState;
 
 /// The interval at which the flush thread checks age and size.
-const TICK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The wait after a failed flush.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Runs flushes when memory is full, points are old, or somebody asks for one.
 pub(crate) fn flush_loop(state: &EngineState) {
     loop {
         {
-            let mut demand = state.flush.demand.lock();
-            if !demand.wanted && !demand.stop {
-                state.flush.demanded.wait_for(&mut demand, TICK);
+            let mut demand = state.flush.request.lock();
+            if !demand.requested && !demand.stop {
+                state.flush.wakeup.wait_for(&mut demand, POLL_INTERVAL);
             }
             if demand.stop {
                 return;
             }
-            if !std::mem::take(&mut demand.wanted) && !is_due(state) {
+            if !std::mem::take(&mut demand.requested) && !is_due(state) {
                 continue;
             }
         }
         if let Err(error) = flush_all(state) {
             tracing::error!(%error, "flush failed; the points stay in memory and in the WAL");
-            let mut demand = state.flush.demand.lock();
+            let mut demand = state.flush.request.lock();
             if !demand.stop {
-                state.flush.demanded.wait_for(&mut demand, RETRY);
+                state.flush.wakeup.wait_for(&mut demand, RETRY_DELAY);
             }
         }
     }
@@ -38,7 +38,7 @@ pub(crate) fn flush_loop(state: &EngineState) {
 
 fn is_due(state: &EngineState) -> bool {
     let bytes = state.flush.unflushed_bytes.load(Ordering::Relaxed);
-    let oldest = *state.flush.oldest.lock();
+    let oldest = *state.flush.oldest_unflushed.lock();
     bytes >= state.config.flush_bytes
-        || oldest.is_some_and(|since| state.since(since) >= state.config.flush_age)
+        || oldest.is_some_and(|since| state.elapsed_since(since) >= state.config.flush_age)
 }

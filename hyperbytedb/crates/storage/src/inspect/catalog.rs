@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::usage::Usage;
-use super::{Inspector, Records};
+use super::usage::FileUsage;
+use super::{CatalogRecords, Inspector};
 use crate::catalog::database::{Database, Policy};
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName, Tombstone};
@@ -46,7 +46,7 @@ pub struct PolicyReport {
     pub duration_ns: i64,
     pub shard_duration_ns: i64,
     #[serde(flatten)]
-    pub usage: Usage,
+    pub usage: FileUsage,
     pub measurements: Vec<MeasurementReport>,
 }
 
@@ -106,7 +106,7 @@ impl Inspector {
     /// When a record cannot be read.
     pub fn catalog(&self) -> Result<CatalogReport> {
         let catalog = self.open_catalog()?;
-        let records = Records::of(&catalog)?;
+        let records = CatalogRecords::load(&catalog)?;
         let identity = catalog.identity()?.unwrap_or_default();
         let now_ns = SystemClock.now_ns();
         let last_runs = catalog.last_runs()?.into_iter();
@@ -115,62 +115,64 @@ impl Inspector {
             .collect();
         let mut databases = Vec::new();
         for database in catalog.databases()? {
-            let stones = stones_of(&records, database.stored_name())?;
+            let tombstones = database_tombstones(&records, database.stored_name())?;
             let policies = database.policies.iter().map(|policy| {
-                let place = (&database, policy);
-                self.policy(&records, place, &stones, now_ns)
+                let target = (&database, policy);
+                self.policy_report(&records, target, &tombstones, now_ns)
             });
             let queries = database.continuous_queries.iter().map(|query| {
-                let of = (database.name.clone(), query.name.clone());
+                let key = (database.name.clone(), query.name.clone());
                 QueryReport {
                     name: query.name.clone(),
                     text: query.text.clone(),
-                    last_run_ns: last_runs.get(&of).copied(),
+                    last_run_ns: last_runs.get(&key).copied(),
                 }
             });
             databases.push(DatabaseReport {
                 name: database.name.clone(),
                 policies: policies.collect(),
-                tombstones: stones
+                tombstones: tombstones
                     .iter()
-                    .map(|stone| tombstone(&records, database.stored_name(), stone))
+                    .map(|tombstone| tombstone_report(&records, database.stored_name(), tombstone))
                     .collect(),
                 continuous_queries: queries.collect(),
             });
         }
         Ok(CatalogReport {
             db_id: format!("{:016x}", identity.db_id),
-            log_id: format!("{:016x}", identity.log_id),
+            log_id: format!("{:016x}", identity.wal_id),
             flushed: catalog.position()?.flushed,
             databases,
             garbage: records.garbage,
         })
     }
 
-    fn policy(
+    fn policy_report(
         &self,
-        records: &Records,
+        records: &CatalogRecords,
         (database, policy): (&Database, &Policy),
-        stones: &[DatabaseTombstone],
+        tombstones: &[DatabaseTombstone],
         now_ns: i64,
     ) -> PolicyReport {
-        let mut usage = Usage::default();
+        let mut usage = FileUsage::default();
         let mut measurements = Vec::new();
-        let is_own = |name: &TableName| {
+        let is_in_policy = |name: &TableName| {
             name.database == database.stored_name() && name.policy == policy.name
         };
-        for (name, table) in records.tables.iter().filter(|(name, _)| is_own(name)) {
+        for (name, table) in records.tables.iter().filter(|(name, _)| is_in_policy(name)) {
             let has_deleted = |file: &FileEntry| {
-                let mut stones = stones.iter().filter(|stone| stone.concerns_table(name));
-                stones.any(|stone| stone.concerns(file, file.clean_seq))
+                let mut tombstones = tombstones
+                    .iter()
+                    .filter(|tombstone| tombstone.applies_to_table(name));
+                tombstones.any(|tombstone| tombstone.applies_to_entry(file, file.clean_seq))
             };
             let files = table.files.iter().map(|file| (file, has_deleted(file)));
             usage.add(files, policy, now_ns, self.partition_ns);
             measurements.push(MeasurementReport {
-                name: database.current_name_of(name).measurement,
+                name: database.current_table_name(name).measurement,
                 series: table.series,
                 columns: table.columns,
-                slots: slots(&table.files, policy, policy.partition_ns(self.partition_ns)),
+                slots: slot_reports(&table.files, policy, policy.partition_ns(self.partition_ns)),
             });
         }
         PolicyReport {
@@ -184,16 +186,20 @@ impl Inspector {
     }
 }
 
-fn stones_of(records: &Records, database: &str) -> Result<Vec<DatabaseTombstone>> {
-    let own = records.tombstones.iter().filter(|(of, _)| of == database);
-    own.map(|(_, stone)| DatabaseTombstone::new(stone.clone()))
+fn database_tombstones(records: &CatalogRecords, database: &str) -> Result<Vec<DatabaseTombstone>> {
+    let matching = records
+        .tombstones
+        .iter()
+        .filter(|(name, _)| name == database);
+    matching
+        .map(|(_, tombstone)| DatabaseTombstone::new(tombstone.clone()))
         .collect()
 }
 
-fn slots(files: &[FileEntry], policy: &Policy, partition_ns: i64) -> Vec<SlotReport> {
+fn slot_reports(files: &[FileEntry], policy: &Policy, partition_ns: i64) -> Vec<SlotReport> {
     let mut slots: BTreeMap<Slot, (SlotReport, i64)> = BTreeMap::new();
     for file in files {
-        let slot = Slot::of((file.min_time, file.max_time), partition_ns);
+        let slot = Slot::containing((file.min_time, file.max_time), partition_ns);
         let from_ns = slot.start(partition_ns);
         let empty = || {
             let report = SlotReport {
@@ -219,14 +225,18 @@ fn slots(files: &[FileEntry], policy: &Policy, partition_ns: i64) -> Vec<SlotRep
     reports
 }
 
-fn tombstone(records: &Records, database: &str, stone: &DatabaseTombstone) -> TombstoneReport {
+fn tombstone_report(
+    records: &CatalogRecords,
+    database: &str,
+    tombstone: &DatabaseTombstone,
+) -> TombstoneReport {
     let (mut files, mut bytes) = (0, 0);
     for (name, table) in &records.tables {
-        if name.database != database || !stone.concerns_table(name) {
+        if name.database != database || !tombstone.applies_to_table(name) {
             continue;
         }
         for file in &table.files {
-            if stone.concerns(file, file.clean_seq) {
+            if tombstone.applies_to_entry(file, file.clean_seq) {
                 (files, bytes) = (files + 1, bytes + file.bytes);
             }
         }
@@ -239,7 +249,7 @@ fn tombstone(records: &Records, database: &str, stone: &DatabaseTombstone) -> To
         min_time,
         max_time,
         ..
-    } = stone.tombstone.clone();
+    } = tombstone.tombstone.clone();
     TombstoneReport {
         created_ms: version.millis(),
         policy,

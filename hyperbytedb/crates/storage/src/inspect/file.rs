@@ -9,10 +9,10 @@ use crate::catalog::file::FileEntry;
 use crate::error::{Result, StorageError};
 use crate::files::LocalStore;
 use crate::parquet::access::DataFiles;
-use crate::series::pairs;
+use crate::series::tag_pairs;
 
 /// The maximum number of listed series.
-const SERIES_MAX: usize = 1000;
+const MAX_LISTED_SERIES: usize = 1000;
 
 /// A summary of a data file. Times are in nanoseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
@@ -55,19 +55,19 @@ pub struct SeriesReport {
 /// # Errors
 /// When the file is missing, corrupt, or not written by HyperbyteDB.
 pub fn inspect_file(path: &Path) -> Result<FileReport> {
-    let fail = |error: std::io::Error| StorageError::io("cannot open file", path, error);
-    let path = path.canonicalize().map_err(fail)?;
+    let io_error = |error: std::io::Error| StorageError::io("cannot open file", path, error);
+    let path = path.canonicalize().map_err(io_error)?;
     let directory = path.parent().unwrap_or(Path::new("/"));
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let data = DataFiles::new(LocalStore::beside(directory)?, 0, 0);
+    let data = DataFiles::new(LocalStore::open_read_only(directory)?, 0, 0);
     let entry = FileEntry {
         path: name.into_owned(),
         ..FileEntry::default()
     };
-    let footer = data.footer_once(&entry)?;
+    let footer = data.footer_uncached(&entry)?;
     let metadata = footer.metadata.metadata();
     let mut report = FileReport {
-        bytes: path.metadata().map_err(fail)?.len(),
+        bytes: path.metadata().map_err(io_error)?.len(),
         rows: u64::try_from(metadata.file_metadata().num_rows()).unwrap_or(0),
         row_groups: metadata.num_row_groups(),
         min_time: i64::MAX,
@@ -75,15 +75,15 @@ pub fn inspect_file(path: &Path) -> Result<FileReport> {
         ..FileReport::default()
     };
     for group in metadata.row_groups() {
-        for (at, chunk) in group.columns().iter().enumerate() {
-            if report.columns.len() <= at {
+        for (index, chunk) in group.columns().iter().enumerate() {
+            if report.columns.len() <= index {
                 report.columns.push(ColumnReport {
                     name: chunk.column_descr().name().to_string(),
                     compression: chunk.compression().to_string(),
                     ..ColumnReport::default()
                 });
             }
-            let column = &mut report.columns[at];
+            let column = &mut report.columns[index];
             for encoding in chunk.encodings() {
                 let encoding = encoding.to_string();
                 if !column.encodings.contains(&encoding) {
@@ -99,8 +99,8 @@ pub fn inspect_file(path: &Path) -> Result<FileReport> {
         report.series += 1;
         report.min_time = report.min_time.min(span.min_time);
         report.max_time = report.max_time.max(span.max_time);
-        if report.first_series.len() < SERIES_MAX {
-            let tags = pairs(key).map(|(key, value)| (key.into_owned(), value.into_owned()));
+        if report.first_series.len() < MAX_LISTED_SERIES {
+            let tags = tag_pairs(key).map(|(key, value)| (key.into_owned(), value.into_owned()));
             report.first_series.push(SeriesReport {
                 tags: tags.collect(),
                 rows: span.rows,
@@ -110,10 +110,10 @@ pub fn inspect_file(path: &Path) -> Result<FileReport> {
         }
         series
             .advance()
-            .ok_or_else(|| data.damaged_series(&entry))?;
+            .ok_or_else(|| data.corrupt_series_error(&entry))?;
     }
     for key in [crate::parquet::COLUMNS_KEY, crate::parquet::VERSIONS_KEY] {
-        if let Some(text) = footer.text(key) {
+        if let Some(text) = footer.metadata_value(key) {
             report.notes.insert(key.to_string(), text.to_string());
         }
     }

@@ -23,7 +23,7 @@ pub struct PolicyUsage {
     /// Measurements that have points.
     pub measurements: usize,
     #[serde(flatten)]
-    pub usage: Usage,
+    pub usage: FileUsage,
     /// Up to 20 measurements with files, the largest first.
     pub largest: Vec<MeasurementUsage>,
 }
@@ -38,23 +38,23 @@ pub struct MeasurementUsage {
 }
 
 /// The number of measurements that are listed for each policy at most.
-const LARGEST_MAX: usize = 20;
+const MAX_LISTED_MEASUREMENTS: usize = 20;
 
 /// Chooses the measurements to list.
 #[must_use]
 pub fn largest(mut measurements: Vec<MeasurementUsage>) -> Vec<MeasurementUsage> {
-    measurements.retain(|own| own.files > 0);
+    measurements.retain(|measurement| measurement.files > 0);
     measurements.sort_by(|a, b| {
         let by_size = b.bytes.cmp(&a.bytes);
         by_size.then_with(|| a.measurement.cmp(&b.measurement))
     });
-    measurements.truncate(LARGEST_MAX);
+    measurements.truncate(MAX_LISTED_MEASUREMENTS);
     measurements
 }
 
 /// The number and size of files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
-pub struct Usage {
+pub struct FileUsage {
     pub files: u64,
     pub bytes: u64,
     pub rows: u64,
@@ -72,17 +72,17 @@ pub struct Usage {
     pub deleted_bytes: u64,
 }
 
-impl Usage {
-    /// Adds the files of a measurement, each with whether a delete may hide its points. `longest_ns` is the
+impl FileUsage {
+    /// Adds the files of a measurement, each with whether a delete may hide its points. `max_partition_ns` is the
     /// length of a partition, unless the policy requires shorter ones.
     pub fn add<'a>(
         &mut self,
         files: impl Iterator<Item = (&'a FileEntry, bool)>,
         policy: &Policy,
         now_ns: i64,
-        longest_ns: i64,
+        max_partition_ns: i64,
     ) {
-        let partition_ns = policy.partition_ns(longest_ns);
+        let partition_ns = policy.partition_ns(max_partition_ns);
         let mut times = Vec::new();
         let mut slots = Vec::new();
         for (file, has_deleted) in files {
@@ -98,9 +98,12 @@ impl Usage {
                 self.expiring_bytes += file.bytes;
             }
             times.push((file.min_time, file.max_time));
-            slots.push(Slot::of((file.min_time, file.max_time), partition_ns));
+            slots.push(Slot::containing(
+                (file.min_time, file.max_time),
+                partition_ns,
+            ));
         }
-        self.overlapping_files += overlapping(&mut times);
+        self.overlapping_files += count_overlapping(&mut times);
         slots.sort_unstable();
         for files in slots.chunk_by(|a, b| a == b) {
             self.debt_files += files.len() as u64 - 1;
@@ -110,19 +113,19 @@ impl Usage {
 }
 
 /// The number of time ranges (both ends included) that overlap another one.
-fn overlapping(times: &mut [(i64, i64)]) -> u64 {
+fn count_overlapping(times: &mut [(i64, i64)]) -> u64 {
     times.sort_unstable();
     let mut count = 0;
     // The latest end of the previous ranges, and whether the range with that end is already counted.
-    let mut reach: Option<(i64, bool)> = None;
+    let mut latest_end: Option<(i64, bool)> = None;
     for (from, to) in times.iter().copied() {
-        match &mut reach {
+        match &mut latest_end {
             Some((end, is_counted)) if from <= *end => {
                 count += 1 + u64::from(!*is_counted);
                 *is_counted = true;
                 *end = (*end).max(to);
             }
-            reach => *reach = Some((to, false)),
+            latest_end => *latest_end = Some((to, false)),
         }
     }
     count
@@ -146,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_counted_by_what_becomes_of_them() {
+    fn usage_counts_overlapping_expired_and_deleted_files() {
         let files = [
             file(1, (0, 1)),
             file(2, (0, 1)),
@@ -158,10 +161,10 @@ mod tests {
             ..PolicyChange::default()
         };
         let policy = Policy::new("p", &change, Version::ZERO).unwrap();
-        let mut usage = Usage::default();
+        let mut usage = FileUsage::default();
         let files = files.iter().map(|file| (file, file.id == 4));
         usage.add(files, &policy, 4 * DAY_NS + 5, DAY_NS);
-        let expected = Usage {
+        let expected = FileUsage {
             files: 4,
             bytes: 40,
             rows: 12,
@@ -176,26 +179,34 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_measurements_are_listed_first() {
-        let own = |name: String, files, bytes| MeasurementUsage {
+    fn largest_measurements_are_listed_first() {
+        let usage = |name: String, files, bytes| MeasurementUsage {
             measurement: name,
             files,
             bytes,
             rows: 1,
         };
-        let mut all: Vec<_> = (0..30).map(|at| own(format!("m{at:02}"), 1, at)).collect();
-        all.push(own("empty".to_string(), 0, 99));
-        all.push(own("a".to_string(), 1, 29));
+        let mut all: Vec<_> = (0..30)
+            .map(|index| usage(format!("m{index:02}"), 1, index))
+            .collect();
+        all.push(usage("empty".to_string(), 0, 99));
+        all.push(usage("a".to_string(), 1, 29));
         let listed = largest(all);
-        assert_eq!(listed.len(), LARGEST_MAX);
-        let names: Vec<_> = listed.iter().map(|own| own.measurement.as_str()).collect();
+        assert_eq!(listed.len(), MAX_LISTED_MEASUREMENTS);
+        let names: Vec<_> = listed
+            .iter()
+            .map(|usage| usage.measurement.as_str())
+            .collect();
         assert_eq!(names[..3], ["a", "m29", "m28"]);
     }
 
     #[test]
-    fn a_long_file_overlaps_all_that_lie_in_it() {
-        assert_eq!(overlapping(&mut [(0, 9), (2, 3), (5, 6), (10, 11)]), 3);
-        assert_eq!(overlapping(&mut [(0, 1), (2, 3)]), 0);
-        assert_eq!(overlapping(&mut [(0, 1), (1, 3), (3, 4)]), 3);
+    fn long_range_overlaps_all_contained_ranges() {
+        assert_eq!(
+            count_overlapping(&mut [(0, 9), (2, 3), (5, 6), (10, 11)]),
+            3
+        );
+        assert_eq!(count_overlapping(&mut [(0, 1), (2, 3)]), 0);
+        assert_eq!(count_overlapping(&mut [(0, 1), (1, 3), (3, 4)]), 3);
     }
 }

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use parquet::arrow::arrow_reader::{ArrowReaderOptions, ParquetRecordBatchReaderBuilder};
 use serde::Serialize;
 
-use super::{Inspector, Records};
+use super::{CatalogRecords, Inspector};
 use crate::catalog::file::FileEntry;
 use crate::error::Result;
-use crate::files::{ReadAt, first_damaged};
-use crate::parquet::chunks::Chunks;
+use crate::files::{ReadAt, first_corrupt_offset};
+use crate::parquet::chunk_reader::FileChunkReader;
 
 /// The result of reading a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Verified {
+pub struct FileVerification {
     pub database: String,
     pub policy: String,
     pub measurement: String,
@@ -21,17 +21,18 @@ pub struct Verified {
     pub path: String,
     pub bytes: u64,
     #[serde(flatten)]
-    pub verdict: Verdict,
+    pub verdict: FileVerdict,
 }
 
 /// The condition of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "verdict", rename_all = "snake_case")]
-pub enum Verdict {
+pub enum FileVerdict {
     Good,
     /// The file has no checksums, but all of it can be read.
     Readable,
-    Damaged {
+    #[serde(rename = "damaged")]
+    Corrupt {
         message: String,
     },
     /// The file is in the catalog but does not exist.
@@ -43,13 +44,13 @@ impl Inspector {
     ///
     /// # Errors
     /// When the catalog cannot be read.
-    pub fn verify(&self, visit: &mut dyn FnMut(Verified) -> bool) -> Result<()> {
-        for (name, table) in Records::of(&self.open_catalog()?)?.tables {
+    pub fn verify(&self, visit: &mut dyn FnMut(FileVerification) -> bool) -> Result<()> {
+        for (name, table) in CatalogRecords::load(&self.open_catalog()?)?.tables {
             for file in table.files {
                 let Some(verdict) = self.verdict(&file)? else {
                     continue;
                 };
-                let goes_on = visit(Verified {
+                let should_continue = visit(FileVerification {
                     database: name.database.clone(),
                     policy: name.policy.clone(),
                     measurement: name.measurement.clone(),
@@ -57,7 +58,7 @@ impl Inspector {
                     bytes: file.bytes,
                     verdict,
                 });
-                if !goes_on {
+                if !should_continue {
                     return Ok(());
                 }
             }
@@ -66,30 +67,32 @@ impl Inspector {
     }
 
     /// Returns `None` if the file was compacted or removed since.
-    fn verdict(&self, file: &FileEntry) -> Result<Option<Verdict>> {
-        let Ok(open) = self.store.open_file(&file.path) else {
-            let records = Records::of(&self.open_catalog()?)?;
-            let is_named = records.paths().any(|path| path == file.path);
-            return Ok(is_named.then_some(Verdict::Missing));
+    fn verdict(&self, file: &FileEntry) -> Result<Option<FileVerdict>> {
+        let Ok(reader) = self.store.open_file(&file.path) else {
+            let records = CatalogRecords::load(&self.open_catalog()?)?;
+            let is_in_catalog = records.paths().any(|path| path == file.path);
+            return Ok(is_in_catalog.then_some(FileVerdict::Missing));
         };
-        let damaged = |message: String| Verdict::Damaged { message };
+        let corrupt = |message: String| FileVerdict::Corrupt { message };
         if file.crc32c.is_empty() {
-            return Ok(Some(match read_all(open) {
-                Ok(()) => Verdict::Readable,
-                Err(message) => damaged(message),
+            return Ok(Some(match read_all(reader) {
+                Ok(()) => FileVerdict::Readable,
+                Err(message) => corrupt(message),
             }));
         }
-        Ok(Some(match first_damaged(open.as_ref(), &file.crc32c) {
-            Ok(None) => Verdict::Good,
-            Ok(Some(at)) => damaged(format!("checksum mismatch at byte {at}")),
-            Err(error) => damaged(format!("cannot be read: {error}")),
-        }))
+        Ok(Some(
+            match first_corrupt_offset(reader.as_ref(), &file.crc32c) {
+                Ok(None) => FileVerdict::Good,
+                Ok(Some(offset)) => corrupt(format!("checksum mismatch at byte {offset}")),
+                Err(error) => corrupt(format!("cannot be read: {error}")),
+            },
+        ))
     }
 }
 
 /// Decodes all rows.
 fn read_all(file: Arc<dyn ReadAt>) -> std::result::Result<(), String> {
-    let chunks = Chunks::new(file).map_err(|error| error.to_string())?;
+    let chunks = FileChunkReader::new(file).map_err(|error| error.to_string())?;
     // The library panics on a corrupt Arrow schema.
     let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
     let reader = ParquetRecordBatchReaderBuilder::try_new_with_options(chunks, options)

@@ -25,7 +25,8 @@ pub struct WalReport {
     /// By database and policy.
     pub written_to: Vec<EntriesReport>,
     /// Entries that cannot be read, with the reason.
-    pub damaged: Vec<(u64, String)>,
+    #[serde(rename = "damaged")]
+    pub corrupt_entries: Vec<(u64, String)>,
 }
 
 /// The entries of one policy.
@@ -37,7 +38,8 @@ pub struct EntriesReport {
     pub rows: u64,
     pub bytes: u64,
     /// Entries that another node accepted from its clients.
-    pub of_others: u64,
+    #[serde(rename = "of_others")]
+    pub replicated_entries: u64,
 }
 
 impl Inspector {
@@ -47,7 +49,7 @@ impl Inspector {
     /// When the WAL cannot be read.
     pub fn wal(&self) -> Result<WalReport> {
         let flushed = self.open_catalog()?.position()?.flushed;
-        let wal = Wal::open_beside(&self.wal_dir, &self.scratch_of_its_own())?;
+        let wal = Wal::open_read_only(&self.wal_dir, &self.new_scratch_dir())?;
         let mut report = WalReport {
             log_id: format!("{:016x}", wal.id()?.unwrap_or(0)),
             flushed,
@@ -63,16 +65,16 @@ impl Inspector {
             let entry = match decode_entry(bytes) {
                 Ok(entry) => entry,
                 Err(message) => {
-                    report.damaged.push((sequence, message));
+                    report.corrupt_entries.push((sequence, message));
                     return Ok(true);
                 }
             };
-            let to = (entry.database, entry.policy);
-            let held = written_to.entry(to).or_default();
-            held.entries += 1;
-            held.rows += entry.batch.rows() as u64;
-            held.bytes += bytes.len() as u64;
-            held.of_others += u64::from(entry.header.replicated);
+            let key = (entry.database, entry.policy);
+            let totals = written_to.entry(key).or_default();
+            totals.entries += 1;
+            totals.rows += entry.batch.rows() as u64;
+            totals.bytes += bytes.len() as u64;
+            totals.replicated_entries += u64::from(entry.header.replicated);
             Ok(true)
         })?;
         let written_to = written_to.into_iter();

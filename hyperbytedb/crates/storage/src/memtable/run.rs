@@ -13,7 +13,7 @@ use crate::series::tag_index::SeriesSet;
 
 /// The average number of rows per series from which on a run stores where each series begins. Finding that out again
 /// for every read would touch memory all over the run.
-const OFFSET_ROWS: usize = 8;
+const MIN_ROWS_FOR_OFFSETS: usize = 8;
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 
@@ -51,26 +51,26 @@ impl SeriesRows {
     }
 
     /// Calls `visit` with the rows that lie in `ranges` of time (sorted and disjoint, both ends included).
-    pub fn within(
+    pub fn visit_time_ranges(
         &self,
         rows: &Rows,
         ranges: &[(i64, i64)],
-        hand_on: &mut dyn FnMut(Range<usize>),
+        visit: &mut dyn FnMut(Range<usize>),
     ) {
         let (first, last) = self.times;
         let from = ranges.partition_point(|(_, to)| *to < first);
-        let met = ranges[from..].iter().take_while(|range| range.0 <= last);
-        for range in met {
+        let overlapping = ranges[from..].iter().take_while(|range| range.0 <= last);
+        for range in overlapping {
             let mut part = self.rows();
             if first < range.0 {
-                part.start += first_not_before(&rows.times[self.rows()], range.0);
+                part.start += lower_bound(&rows.times[self.rows()], range.0);
             }
             if last > range.1 {
-                part.end = part.start
-                    + first_not_before(&rows.times[part.clone()], range.1.saturating_add(1));
+                part.end =
+                    part.start + lower_bound(&rows.times[part.clone()], range.1.saturating_add(1));
             }
             if !part.is_empty() {
-                hand_on(part);
+                visit(part);
             }
         }
     }
@@ -114,10 +114,12 @@ impl SortedRun {
         let Some(column) = self.rows.column(column) else {
             return false;
         };
-        let within = time.0 <= self.min_time && self.max_time <= time.1;
+        let is_contained = time.0 <= self.min_time && self.max_time <= time.1;
         let mut rows = self.rows.times.iter().enumerate();
-        within
-            || rows.any(|(row, at)| time.0 <= *at && *at <= time.1 && !column.values.is_null(row))
+        is_contained
+            || rows.any(|(row, row_time)| {
+                time.0 <= *row_time && *row_time <= time.1 && !column.values.is_null(row)
+            })
     }
 
     /// Returns true if a column has a value with this version or a later one.
@@ -138,12 +140,12 @@ impl SortedRun {
     ) -> Box<dyn Iterator<Item = SeriesRows> + 'a> {
         match (selected, &self.series_offsets) {
             (None, Some(series_offsets)) => Box::new(series_offsets.iter().copied()),
-            (None, None) => Box::new(series_rows_of(&self.rows)),
+            (None, None) => Box::new(iter_series_rows(&self.rows)),
             (Some(selected), Some(series_offsets)) => {
                 let mut rest = &series_offsets[..];
                 Box::new(selected.iter().filter_map(move |series| {
-                    rest = &rest[rest.partition_point(|of| of.series < series)..];
-                    rest.first().filter(|of| of.series == series).copied()
+                    rest = &rest[rest.partition_point(|span| span.series < series)..];
+                    rest.first().filter(|span| span.series == series).copied()
                 }))
             }
             (Some(selected), None) => {
@@ -166,24 +168,24 @@ impl SortedRun {
         let Some(series_offsets) = &self.series_offsets else {
             return Box::new(self.rows.by_series_in(rows));
         };
-        let first = series_offsets.partition_point(|of| of.rows().end <= rows.start);
-        let met = series_offsets[first..]
+        let first = series_offsets.partition_point(|span| span.rows().end <= rows.start);
+        let overlapping = series_offsets[first..]
             .iter()
             .take_while({
                 let end = rows.end;
-                move |of| of.rows().start < end
+                move |span| span.rows().start < end
             })
-            .map(move |of| {
-                let own = of.rows();
-                let range = own.start.max(rows.start)..own.end.min(rows.end);
-                (of.series, range)
+            .map(move |span| {
+                let span_rows = span.rows();
+                let range = span_rows.start.max(rows.start)..span_rows.end.min(rows.end);
+                (span.series, range)
             });
-        Box::new(met)
+        Box::new(overlapping)
     }
 }
 
 /// The series of sorted rows, in their order.
-pub fn series_rows_of(rows: &Rows) -> impl Iterator<Item = SeriesRows> + '_ {
+pub fn iter_series_rows(rows: &Rows) -> impl Iterator<Item = SeriesRows> + '_ {
     let by_series = rows.by_series();
     by_series.map(|(series, range)| series_rows(rows, series, range))
 }
@@ -198,13 +200,13 @@ fn series_rows(all: &Rows, series: SeriesId, rows: Range<usize>) -> SeriesRows {
 }
 
 fn series_offsets(rows: &Rows) -> Option<Arc<[SeriesRows]>> {
-    let most = rows.len() / OFFSET_ROWS;
+    let max_series = rows.len() / MIN_ROWS_FOR_OFFSETS;
     let mut series_offsets = Vec::new();
-    for of in series_rows_of(rows) {
-        if series_offsets.len() == most {
+    for span in iter_series_rows(rows) {
+        if series_offsets.len() == max_series {
             return None;
         }
-        series_offsets.push(of);
+        series_offsets.push(span);
     }
     Some(series_offsets.into())
 }
@@ -212,7 +214,7 @@ fn series_offsets(rows: &Rows) -> Option<Arc<[SeriesRows]>> {
 /// The number of rising times before `time`. Looks first where `time` would be if the times were spread evenly, as
 /// measured points mostly are, and from there in growing steps.
 #[must_use]
-pub fn first_not_before(times: &[i64], time: i64) -> usize {
+pub fn lower_bound(times: &[i64], time: i64) -> usize {
     let (Some(first), Some(last)) = (times.first(), times.last()) else {
         return 0;
     };
@@ -223,8 +225,8 @@ pub fn first_not_before(times: &[i64], time: i64) -> usize {
         return times.len();
     }
     let length = |from: i64, to: i64| i128::from(to) - i128::from(from);
-    let share = length(*first, time) as f64 / length(*first, *last) as f64;
-    let guess = ((share * (times.len() - 1) as f64) as usize).min(times.len() - 1);
+    let fraction = length(*first, time) as f64 / length(*first, *last) as f64;
+    let guess = ((fraction * (times.len() - 1) as f64) as usize).min(times.len() - 1);
     // All times before `low` are before `time`, and none from `high` on is.
     let (mut low, mut high) = (1, times.len() - 1);
     let mut step = 1;
@@ -243,7 +245,7 @@ pub fn first_not_before(times: &[i64], time: i64) -> usize {
         }
         low = low.max(high.saturating_sub(step));
     }
-    low + times[low..high].partition_point(|at| *at < time)
+    low + times[low..high].partition_point(|other| *other < time)
 }
 
 #[cfg(test)]
@@ -260,7 +262,7 @@ mod tests {
         SortedRun::new(Rows {
             series: ids.collect(),
             times: times.map(|time| time * 10).collect(),
-            versions: Versions::One(Version(1)),
+            versions: Versions::Uniform(Version(1)),
             columns: Vec::new(),
         })
         .expect("rows")
@@ -268,56 +270,59 @@ mod tests {
 
     /// Stored offsets and a search of the rows give the same result.
     #[test]
-    fn series_are_found_in_runs_of_any_kind() {
+    fn series_lookup_works_with_and_without_offsets() {
         for counts in [vec![(1, 1), (3, 2), (4, 1)], vec![(1, 20), (3, 9), (4, 70)]] {
             let run = run(&counts);
-            assert_eq!(run.series_offsets.is_some(), counts[0].1 > OFFSET_ROWS);
-            let found = |selected: Option<&SeriesSet>| -> Vec<(SeriesId, Range<usize>)> {
+            assert_eq!(
+                run.series_offsets.is_some(),
+                counts[0].1 > MIN_ROWS_FOR_OFFSETS
+            );
+            let lookup = |selected: Option<&SeriesSet>| -> Vec<(SeriesId, Range<usize>)> {
                 run.series_rows(selected)
-                    .map(|of| (of.series, of.rows()))
+                    .map(|span| (span.series, span.rows()))
                     .collect()
             };
             let all: Vec<_> = run.rows.by_series().collect();
-            assert_eq!(found(None), all);
+            assert_eq!(lookup(None), all);
             let selected: SeriesSet = [0, 1, 2, 4, 9].into();
-            assert_eq!(found(Some(&selected)), [all[0].clone(), all[2].clone()]);
-            let within = 1..run.rows.len() - 1;
-            let (some, expected) = (
-                run.by_series_in(within.clone()),
-                run.rows.by_series_in(within),
+            assert_eq!(lookup(Some(&selected)), [all[0].clone(), all[2].clone()]);
+            let inner_rows = 1..run.rows.len() - 1;
+            let (actual, expected) = (
+                run.by_series_in(inner_rows.clone()),
+                run.rows.by_series_in(inner_rows),
             );
-            assert!(some.eq(expected));
+            assert!(actual.eq(expected));
         }
     }
 
     #[test]
-    fn rows_are_cut_where_ranges_of_time_end() {
+    fn rows_are_split_at_time_range_bounds() {
         let run = run(&[(1, 10), (2, 20)]);
-        let within = |ranges: &[(i64, i64)]| {
+        let rows_in = |ranges: &[(i64, i64)]| {
             let mut parts = Vec::new();
-            for of in run.series_rows(None) {
-                of.within(&run.rows, ranges, &mut |part| parts.push(part));
+            for span in run.series_rows(None) {
+                span.visit_time_ranges(&run.rows, ranges, &mut |part| parts.push(part));
             }
             parts
         };
-        assert_eq!(within(&[(i64::MIN, i64::MAX)]), [0..10, 10..30]);
+        assert_eq!(rows_in(&[(i64::MIN, i64::MAX)]), [0..10, 10..30]);
         assert_eq!(
-            within(&[(-5, -1), (0, 20), (41, 49), (85, 120), (300, 400)]),
+            rows_in(&[(-5, -1), (0, 20), (41, 49), (85, 120), (300, 400)]),
             [0..3, 9..10, 10..13, 19..23]
         );
-        assert!(within(&[]).is_empty());
+        assert!(rows_in(&[]).is_empty());
     }
 
     proptest! {
         #[test]
-        fn a_place_in_time_is_found_however_times_are_spread(
+        fn lower_bound_matches_binary_search(
             times in prop::collection::btree_set(prop_oneof![any::<i64>(), 0..300_i64], 0..200),
-            times_asked in prop::collection::vec(prop_oneof![any::<i64>(), 0..300_i64], 1..20),
+            probes in prop::collection::vec(prop_oneof![any::<i64>(), 0..300_i64], 1..20),
         ) {
             let times: Vec<i64> = times.into_iter().collect();
-            for asked in times_asked.iter().chain(&times) {
-                let expected = times.partition_point(|at| at < asked);
-                prop_assert_eq!(first_not_before(&times, *asked), expected);
+            for probe in probes.iter().chain(&times) {
+                let expected = times.partition_point(|time| time < probe);
+                prop_assert_eq!(lower_bound(&times, *probe), expected);
             }
         }
     }

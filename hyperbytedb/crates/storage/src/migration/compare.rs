@@ -11,11 +11,11 @@ use arrow_array::{Array, ArrayRef};
 use points::{Batch, FieldColumn, Values};
 use serde::{Deserialize, Serialize};
 
-use super::{Origins, Scope, ValueOrigin, visit_portions};
+use super::{OriginClassifier, ValueOrigin, VerifyScope, visit_chunks};
 use crate::catalog::record::{ColumnDef, TableName};
 use crate::clock::Version;
 use crate::error::Result;
-use crate::read::series_walk::Portion;
+use crate::read::series_merge::MergedBatch;
 use crate::rows::{Column, Rows};
 use crate::series::{decode_key, encode_key};
 use crate::state::EngineState;
@@ -23,12 +23,12 @@ use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
 /// The number of fields with surplus values that are named.
-const SURPLUS_NAMED: usize = 100;
+const MAX_SURPLUS_FINDINGS: usize = 100;
 
 /// How the two sides differ in a value. The first three are faults of the migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Outcome {
+pub enum ValueOutcome {
     Missing,
     Different,
     /// The migration has copied it, and the other server no longer has it.
@@ -42,10 +42,10 @@ pub enum Outcome {
 
 /// The values of a field of a series that have the same outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finding {
+pub struct FieldFinding {
     /// The series, the field and its type, for people.
     pub field: String,
-    pub outcome: Outcome,
+    pub outcome: ValueOutcome,
     pub values: u64,
 }
 
@@ -59,31 +59,35 @@ pub struct FieldMatches {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Comparison {
-    pub findings: Vec<Finding>,
+pub struct BatchComparison {
+    pub findings: Vec<FieldFinding>,
     /// By measurement.
     pub matches: BTreeMap<String, Vec<FieldMatches>>,
 }
 
 /// A field of a series of the other server, and what was found of it here.
-struct Expected<'a> {
+struct ExpectedField<'a> {
     rows: &'a points::Table,
     range: Range<usize>,
     field: &'a FieldColumn,
     /// For each row of the range; `None` if it is equal or has no value.
-    outcomes: Vec<Option<Outcome>>,
+    outcomes: Vec<Option<ValueOutcome>>,
     matches: FieldMatches,
 }
 
 /// The fields of a measurement, by the key of their series.
-type ExpectedSeries<'a> = HashMap<Vec<u8>, Vec<Expected<'a>>>;
+type ExpectedSeries<'a> = HashMap<Vec<u8>, Vec<ExpectedField<'a>>>;
 
-type Deletes = Vec<Arc<DatabaseTombstone>>;
+type TombstoneList = Vec<Arc<DatabaseTombstone>>;
 
 /// Looks up each value of a batch.
-pub(crate) fn compare(state: &EngineState, scope: &Scope, batch: &Batch) -> Result<Comparison> {
-    let origins = Origins::new(state, scope);
-    let mut comparison = Comparison::default();
+pub(crate) fn compare(
+    state: &EngineState,
+    scope: &VerifyScope,
+    batch: &Batch,
+) -> Result<BatchComparison> {
+    let classifier = OriginClassifier::new(state, scope);
+    let mut comparison = BatchComparison::default();
     for (measurement, mut series) in expected_by_measurement(batch) {
         let (table, deletes) = table_and_deletes(state, scope, measurement)?;
         let times = series.values().flatten();
@@ -93,14 +97,14 @@ pub(crate) fn compare(state: &EngineState, scope: &Scope, batch: &Batch) -> Resu
         });
         if let Some(table) = table {
             let keys: HashSet<Vec<u8>> = series.keys().cloned().collect();
-            let wants = |key: &[u8]| keys.contains(key);
-            visit_portions(
+            let key_filter = |key: &[u8]| keys.contains(key);
+            visit_chunks(
                 state,
                 &table,
                 time,
-                Some(&wants),
-                &mut |portion, columns| {
-                    match_portion(&portion, columns, origins, &mut series);
+                Some(&key_filter),
+                &mut |chunk, columns| {
+                    match_chunk(&chunk, columns, classifier, &mut series);
                 },
             )?;
         }
@@ -113,14 +117,15 @@ pub(crate) fn compare(state: &EngineState, scope: &Scope, batch: &Batch) -> Resu
         for (key, fields) in series {
             let deletes = deletes
                 .iter()
-                .filter(|stone| stone.filter().matches_key(&key));
+                .filter(|tombstone| tombstone.filter().matches_key(&key));
             let deletes: Vec<_> = deletes.collect();
             for expected in fields {
                 matches.push(expected.matches);
                 let is_deleted = |time| {
                     let mut deletes = deletes.iter();
-                    deletes.any(|stone| {
-                        stone.hides_at(time, version) && stone.has_field(&expected.field.name)
+                    deletes.any(|tombstone| {
+                        tombstone.hides_at(time, version)
+                            && tombstone.has_field(&expected.field.name)
                     })
                 };
                 comparison
@@ -136,17 +141,17 @@ fn expected_by_measurement(batch: &Batch) -> BTreeMap<&str, ExpectedSeries<'_>> 
     let mut measurements: BTreeMap<&str, ExpectedSeries<'_>> = BTreeMap::new();
     for rows in &batch.tables {
         let mut start = 0;
-        for series_rows in rows.series_of_row.chunk_by(|a, b| a == b) {
+        for series_rows in rows.series_indexes.chunk_by(|a, b| a == b) {
             let range = start..start + series_rows.len();
             start = range.end;
             let key = encode_key(&rows.series[series_rows[0] as usize]);
-            let fields = rows.fields.iter().map(|field| Expected {
+            let fields = rows.fields.iter().map(|field| ExpectedField {
                 rows,
                 range: range.clone(),
                 field,
                 outcomes: range
                     .clone()
-                    .map(|row| field.is_present(row).then_some(Outcome::Missing))
+                    .map(|row| field.is_present(row).then_some(ValueOutcome::Missing))
                     .collect(),
                 matches: FieldMatches {
                     id: field_id(&key, &field.name),
@@ -164,9 +169,9 @@ fn expected_by_measurement(batch: &Batch) -> BTreeMap<&str, ExpectedSeries<'_>> 
 /// The table of a measurement if it exists, and the deletes of clients that apply to it.
 fn table_and_deletes(
     state: &EngineState,
-    scope: &Scope,
+    scope: &VerifyScope,
     measurement: &str,
-) -> Result<(Option<Arc<Table>>, Deletes)> {
+) -> Result<(Option<Arc<Table>>, TombstoneList)> {
     let schema = state.schema.read();
     let database = schema.database(&scope.database)?;
     let stored = TableName {
@@ -174,22 +179,23 @@ fn table_and_deletes(
         policy: scope.policy.clone(),
         measurement: database.measurement_names.stored(measurement).to_string(),
     };
-    let stones = schema.tombstones(&stored.database).iter();
-    let deletes =
-        stones.filter(|stone| !stone.tombstone.is_replacement() && stone.concerns_table(&stored));
+    let tombstones = schema.tombstones(&stored.database).iter();
+    let deletes = tombstones.filter(|tombstone| {
+        !tombstone.tombstone.is_replacement() && tombstone.applies_to_table(&stored)
+    });
     Ok((
         schema.stored_table(&stored).cloned(),
         deletes.cloned().collect(),
     ))
 }
 
-fn match_portion(
-    portion: &Portion,
+fn match_chunk(
+    chunk: &MergedBatch,
     columns: &[ColumnDef],
-    origins: Origins,
+    classifier: OriginClassifier,
     series: &mut ExpectedSeries<'_>,
 ) {
-    let rows = &portion.rows;
+    let rows = &chunk.rows;
     let mut by_name: HashMap<&str, Vec<&Column>> = HashMap::new();
     for column in &rows.columns {
         by_name
@@ -199,30 +205,30 @@ fn match_portion(
     }
     for (id, range) in rows.by_series() {
         for expected in series
-            .get_mut(&portion.keys[id as usize])
+            .get_mut(&chunk.keys[id as usize])
             .into_iter()
             .flatten()
         {
             if let Some(columns) = by_name.get(expected.field.name.as_str()) {
-                expected.match_rows(rows, range.clone(), columns, origins);
+                expected.match_rows(rows, range.clone(), columns, classifier);
             }
         }
     }
 }
 
-impl Expected<'_> {
+impl ExpectedField<'_> {
     /// Looks for its values in some rows of its series. A field has a column for each type.
     fn match_rows(
         &mut self,
         rows: &Rows,
         range: Range<usize>,
         columns: &[&Column],
-        origins: Origins,
+        classifier: OriginClassifier,
     ) {
         let times = &rows.times[range.clone()];
         for (source_row, outcome) in self.range.clone().zip(&mut self.outcomes) {
-            let found = times.binary_search(&self.rows.times[source_row]).ok();
-            let Some(row) = found
+            let position = times.binary_search(&self.rows.times[source_row]).ok();
+            let Some(row) = position
                 .filter(|_| outcome.is_some())
                 .map(|offset| range.start + offset)
             else {
@@ -231,7 +237,7 @@ impl Expected<'_> {
             let values = columns.iter().filter(|column| column.values.is_valid(row));
             let values = values.map(|column| (rows.value_version(column, row), &column.values));
             for (version, _) in values.clone() {
-                match origins.origin(version) {
+                match classifier.classify(version) {
                     ValueOrigin::Migrated => self.matches.migrated += 1,
                     ValueOrigin::Client => self.matches.client += 1,
                     ValueOrigin::LaterCopy => {}
@@ -246,9 +252,9 @@ impl Expected<'_> {
             *outcome = match values.max() {
                 None => continue,
                 Some((_, true)) => None,
-                Some((version, false)) => match origins.origin(version) {
-                    ValueOrigin::Migrated => Some(Outcome::Different),
-                    ValueOrigin::Client => Some(Outcome::ChangedByClient),
+                Some((version, false)) => match classifier.classify(version) {
+                    ValueOrigin::Migrated => Some(ValueOutcome::Different),
+                    ValueOrigin::Client => Some(ValueOutcome::ChangedByClient),
                     // The digests count all later copies.
                     ValueOrigin::LaterCopy => None,
                 },
@@ -256,20 +262,20 @@ impl Expected<'_> {
         }
     }
 
-    fn findings(&self, key: &[u8], is_deleted: impl Fn(i64) -> bool) -> Vec<Finding> {
-        let mut counts: BTreeMap<Outcome, u64> = BTreeMap::new();
+    fn findings(&self, key: &[u8], is_deleted: impl Fn(i64) -> bool) -> Vec<FieldFinding> {
+        let mut counts: BTreeMap<ValueOutcome, u64> = BTreeMap::new();
         for (row, outcome) in self.range.clone().zip(&self.outcomes) {
             let outcome = match outcome {
                 None => continue,
-                Some(Outcome::Missing) if is_deleted(self.rows.times[row]) => {
-                    Outcome::DeletedByClient
+                Some(ValueOutcome::Missing) if is_deleted(self.rows.times[row]) => {
+                    ValueOutcome::DeletedByClient
                 }
                 Some(outcome) => *outcome,
             };
             *counts.entry(outcome).or_default() += 1;
         }
         let field = (self.field.name.as_str(), self.field.field_type());
-        let finding = |(outcome, values)| Finding {
+        let finding = |(outcome, values)| FieldFinding {
             field: describe(&self.rows.measurement, key, field),
             outcome,
             values,
@@ -317,33 +323,34 @@ fn describe(
 /// Names some fields of a measurement that have more migrated values than [`compare`] has matched, by field id.
 pub(crate) fn surplus(
     state: &EngineState,
-    scope: &Scope,
+    scope: &VerifyScope,
     measurement: &str,
     mut matched: HashMap<u64, u64>,
-) -> Result<Vec<Finding>> {
-    let origins = Origins::new(state, scope);
+) -> Result<Vec<FieldFinding>> {
+    let classifier = OriginClassifier::new(state, scope);
     let Some(table) = table_and_deletes(state, scope, measurement)?.0 else {
         return Ok(Vec::new());
     };
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-    visit_portions(state, &table, scope.time, None, &mut |portion, columns| {
-        let rows = &portion.rows;
+    visit_chunks(state, &table, scope.time, None, &mut |chunk, columns| {
+        let rows = &chunk.rows;
         for (id, range) in rows.by_series() {
-            let key = &portion.keys[id as usize];
+            let key = &chunk.keys[id as usize];
             for column in &rows.columns {
                 let is_migrated = |row: &usize| {
                     column.values.is_valid(*row)
-                        && origins.origin(rows.value_version(column, *row)) == ValueOrigin::Migrated
+                        && classifier.classify(rows.value_version(column, *row))
+                            == ValueOrigin::Migrated
                 };
                 let stored = range.clone().filter(is_migrated).count() as u64;
                 let ColumnDef {
                     name, field_type, ..
                 } = &columns[column.id as usize];
-                let mut none = 0;
-                let left = matched.get_mut(&field_id(key, name)).unwrap_or(&mut none);
-                let extra = stored.saturating_sub(*left);
-                *left = left.saturating_sub(stored);
-                if extra > 0 && counts.len() < SURPLUS_NAMED {
+                let mut zero = 0;
+                let unclaimed = matched.get_mut(&field_id(key, name)).unwrap_or(&mut zero);
+                let extra = stored.saturating_sub(*unclaimed);
+                *unclaimed = unclaimed.saturating_sub(stored);
+                if extra > 0 && counts.len() < MAX_SURPLUS_FINDINGS {
                     *counts
                         .entry(describe(measurement, key, (name, *field_type)))
                         .or_default() += extra;
@@ -351,9 +358,9 @@ pub(crate) fn surplus(
             }
         }
     })?;
-    let finding = |(field, values)| Finding {
+    let finding = |(field, values)| FieldFinding {
         field,
-        outcome: Outcome::Surplus,
+        outcome: ValueOutcome::Surplus,
         values,
     };
     Ok(counts.into_iter().map(finding).collect())

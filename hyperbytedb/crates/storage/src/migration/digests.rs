@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use points::digest::{ValueDigest, visit_digests};
 
-use super::{Origins, Scope, ValueOrigin, tables, visit_portions};
-use crate::anti_entropy::batch_of;
+use super::{OriginClassifier, ValueOrigin, VerifyScope, tables, visit_chunks};
+use crate::anti_entropy::chunk_to_batch;
 use crate::clock::Version;
 use crate::error::Result;
 use crate::state::EngineState;
@@ -34,24 +34,24 @@ impl OriginDigests {
 /// The digests of all measurements that have values in a scope.
 pub(crate) fn digests(
     state: &EngineState,
-    scope: &Scope,
+    scope: &VerifyScope,
 ) -> Result<BTreeMap<String, OriginDigests>> {
-    let origins = Origins::new(state, scope);
-    let mut all = BTreeMap::new();
+    let classifier = OriginClassifier::new(state, scope);
+    let mut by_measurement = BTreeMap::new();
     for table in tables(state, scope)? {
-        let digests = table_digests(state, &table, scope.time, origins)?;
+        let digests = table_digests(state, &table, scope.time, classifier)?;
         if digests != OriginDigests::default() {
-            all.insert(table.name().measurement.clone(), digests);
+            by_measurement.insert(table.name().measurement.clone(), digests);
         }
     }
-    Ok(all)
+    Ok(by_measurement)
 }
 
 /// Returns true if the migration has stored values in a scope that are later than its source. Reads only the times of
 /// files and runs that may have some.
-pub(crate) fn has_later_copies(state: &EngineState, scope: &Scope) -> Result<bool> {
-    let origins = Origins::new(state, scope);
-    let Some((range, source)) = origins.0 else {
+pub(crate) fn has_later_copies(state: &EngineState, scope: &VerifyScope) -> Result<bool> {
+    let classifier = OriginClassifier::new(state, scope);
+    let Some((range, source)) = classifier.0 else {
         return Ok(false);
     };
     for table in tables(state, scope)? {
@@ -71,7 +71,7 @@ pub(crate) fn has_later_copies(state: &EngineState, scope: &Scope) -> Result<boo
             overlaps
         });
         for time in times {
-            if table_digests(state, &table, time, origins)?
+            if table_digests(state, &table, time, classifier)?
                 .later_copies
                 .values
                 > 0
@@ -87,17 +87,17 @@ fn table_digests(
     state: &EngineState,
     table: &Table,
     time: (i64, i64),
-    origins: Origins,
+    classifier: OriginClassifier,
 ) -> Result<OriginDigests> {
     let (name, mut digests) = (table.name(), OriginDigests::default());
-    visit_portions(state, table, time, None, &mut |portion, columns| {
-        let (oldest, newest) = portion.rows.version_bounds();
-        let (mut batch, versions) = batch_of(&name, portion, columns);
+    visit_chunks(state, table, time, None, &mut |chunk, columns| {
+        let (oldest, newest) = chunk.rows.version_bounds();
+        let (mut batch, versions) = chunk_to_batch(&name, chunk, columns);
         let Some(mut rows) = batch.tables.pop() else {
             return;
         };
         if oldest == newest || !oldest.is_migrated() {
-            return digests.add(origins.origin(oldest), &rows);
+            return digests.add(classifier.classify(oldest), &rows);
         }
         let present: Vec<_> = rows
             .fields
@@ -114,7 +114,7 @@ fn table_digests(
                     let version = versions.values[index].as_ref().map(|values| values[row]);
                     let version = version.filter(|version| *version != Version::ZERO);
                     present[index].as_ref().is_none_or(|present| present[row])
-                        && origins.origin(version.unwrap_or(versions.rows[row])) == origin
+                        && classifier.classify(version.unwrap_or(versions.rows[row])) == origin
                 };
                 field.present = Some((0..rows.times.len()).map(has_origin).collect());
             }

@@ -6,27 +6,29 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 
-use super::damaged_files::DamagedFiles;
-use super::footer::{Footer, FooterCache, damaged};
+use super::corrupt_files::CorruptFiles;
+use super::footer::{Footer, FooterCache, corruption_error};
 use super::page_cache::PageCacheStatus;
-use super::read::{self, Reading, RowRange};
+use super::read::{self, ReadMode, RowRange};
 use super::series_ranges::SeriesReader;
 use super::writer::{FileContents, FileSpec, FileWriter, write_file};
 use crate::catalog::file::FileEntry;
 use crate::error::{Result, StorageError};
-use crate::files::{LocalStore, OpenFiles, ReadAt, Remote, RemoteEntry, RemoteFile, first_damaged};
+use crate::files::{
+    LocalStore, OpenFileCache, ReadAt, RemoteEntry, RemoteFile, RemoteStore, first_corrupt_offset,
+};
 use crate::rows::{ColumnId, Rows};
 
 /// The data files of the engine.
 pub struct DataFiles {
     store: LocalStore,
     footers: FooterCache,
-    open: OpenFiles,
+    open_files: OpenFileCache,
     /// The store of files that are no longer on this disk.
-    remote: Option<Arc<dyn Remote>>,
+    remote: Option<Arc<dyn RemoteStore>>,
     /// The paths of these files.
-    away: Arc<RwLock<HashSet<String>>>,
-    damaged: DamagedFiles,
+    evicted: Arc<RwLock<HashSet<String>>>,
+    corrupt: CorruptFiles,
 }
 
 impl DataFiles {
@@ -35,10 +37,10 @@ impl DataFiles {
         Self {
             store,
             footers: FooterCache::new(footer_bytes_max, page_bytes_max),
-            open: OpenFiles::default(),
+            open_files: OpenFileCache::default(),
             remote: None,
-            away: Arc::default(),
-            damaged: DamagedFiles::default(),
+            evicted: Arc::default(),
+            corrupt: CorruptFiles::default(),
         }
     }
 
@@ -46,60 +48,62 @@ impl DataFiles {
     ///
     /// # Errors
     /// When there are such files but `remote` is `None`, or the directory cannot be read.
-    pub fn with_remote(mut self, remote: Option<Arc<dyn Remote>>) -> Result<Self> {
-        let away = self.store.away()?;
-        if remote.is_none() && !away.is_empty() {
-            return Err(StorageError::Elsewhere { files: away.len() });
+    pub fn with_remote(mut self, remote: Option<Arc<dyn RemoteStore>>) -> Result<Self> {
+        let evicted = self.store.evicted_files()?;
+        if remote.is_none() && !evicted.is_empty() {
+            return Err(StorageError::EvictedFiles {
+                files: evicted.len(),
+            });
         }
         self.remote = remote;
-        *self.away.write() = away;
+        *self.evicted.write() = evicted;
         Ok(self)
     }
 
     /// Returns true if a file has to be fetched before it is read.
     #[must_use]
-    pub fn is_away(&self, file: &FileEntry) -> bool {
-        let away = self.away.read();
-        !away.is_empty() && away.contains(&file.path)
+    pub fn is_evicted(&self, file: &FileEntry) -> bool {
+        let evicted = self.evicted.read();
+        !evicted.is_empty() && evicted.contains(&file.path)
     }
 
     /// Removes the local copy of a file that is also in a bucket. Current readers are not affected.
     ///
     /// # Errors
     /// When the local copy cannot be removed.
-    pub fn send_away(&self, file: &FileEntry) -> Result<()> {
-        self.store.send_away(&file.path)?;
-        self.away.write().insert(file.path.clone());
-        self.open.forget(&file.path);
+    pub fn evict(&self, file: &FileEntry) -> Result<()> {
+        self.store.evict(&file.path)?;
+        self.evicted.write().insert(file.path.clone());
+        self.open_files.remove(&file.path);
         Ok(())
     }
 
     /// Opens a file, either here or in a bucket.
     fn open_file(&self, file: &FileEntry) -> Result<Arc<dyn ReadAt>> {
         match self.store.open_file(&file.path) {
-            Err(_) if self.is_away(file) => Ok(Arc::new(self.open_remote(file)?)),
+            Err(_) if self.is_evicted(file) => Ok(Arc::new(self.open_remote(file)?)),
             opened => opened,
         }
     }
 
     fn open_remote(&self, file: &FileEntry) -> Result<RemoteFile> {
         let remote = self.remote.clone();
-        let remote = remote.ok_or(StorageError::Elsewhere { files: 1 })?;
+        let remote = remote.ok_or(StorageError::EvictedFiles { files: 1 })?;
         let entry = RemoteEntry {
             path: file.path.clone(),
             bytes: file.bytes,
             crc32c: file.crc32c.clone(),
         };
         let path = self.local_path(file);
-        let (away, name) = (self.away.clone(), file.path.clone());
-        let when_whole = Box::new(move || _ = away.write().remove(&name));
-        let opened = RemoteFile::open(remote, entry, &path, when_whole);
+        let (evicted, name) = (self.evicted.clone(), file.path.clone());
+        let on_complete = Box::new(move || _ = evicted.write().remove(&name));
+        let opened = RemoteFile::open(remote, entry, &path, on_complete);
         opened.map_err(|error| StorageError::io("cannot open file", path, error))
     }
 
     /// Returns a file, and opens it if necessary.
-    fn opened(&self, file: &FileEntry) -> Result<Arc<dyn ReadAt>> {
-        self.open.get(&file.path, || self.open_file(file))
+    fn get_or_open(&self, file: &FileEntry) -> Result<Arc<dyn ReadAt>> {
+        self.open_files.get(&file.path, || self.open_file(file))
     }
 
     #[must_use]
@@ -112,9 +116,9 @@ impl DataFiles {
     /// # Errors
     /// When the file is missing or corrupt; the message names it.
     pub fn footer(&self, file: &FileEntry) -> Result<Arc<Footer>> {
-        let open = || self.opened(file);
+        let open = || self.get_or_open(file);
         let footer = self.footers.get(&self.local_path(file), &file.path, &open);
-        footer.inspect_err(|error| self.failed(file, error))
+        footer.inspect_err(|error| self.record_failure(file, error))
     }
 
     /// The footer of a file that is read only once. It is not cached; its series are read with
@@ -122,12 +126,12 @@ impl DataFiles {
     ///
     /// # Errors
     /// When the file is missing or corrupt; the message names it.
-    pub fn footer_once(&self, file: &FileEntry) -> Result<Arc<Footer>> {
-        let open = || self.opened(file);
+    pub fn footer_uncached(&self, file: &FileEntry) -> Result<Arc<Footer>> {
+        let open = || self.get_or_open(file);
         let footer = self
             .footers
-            .get_once(&self.local_path(file), &file.path, &open);
-        footer.inspect_err(|error| self.failed(file, error))
+            .get_uncached(&self.local_path(file), &file.path, &open);
+        footer.inspect_err(|error| self.record_failure(file, error))
     }
 
     /// Reads the series of a file one by one.
@@ -136,14 +140,14 @@ impl DataFiles {
     /// When the list of series is corrupt; the message names the file.
     pub fn series_reader(&self, file: &FileEntry, footer: &Footer) -> Result<SeriesReader> {
         let reader = footer.series_reader();
-        reader.ok_or_else(|| self.damaged_series(file))
+        reader.ok_or_else(|| self.corrupt_series_error(file))
     }
 
     /// The error for an unreadable list of series.
     #[must_use]
-    pub fn damaged_series(&self, file: &FileEntry) -> StorageError {
+    pub fn corrupt_series_error(&self, file: &FileEntry) -> StorageError {
         let message = "its series list is missing or unreadable";
-        damaged(&self.local_path(file), message)
+        corruption_error(&self.local_path(file), message)
     }
 
     /// Reads the given rows whose times are in the range (both ends included).
@@ -156,12 +160,12 @@ impl DataFiles {
         footer: &Footer,
         columns: &[(ColumnId, String)],
         rows: (&[RowRange], (i64, i64)),
-        reading: Reading,
+        reading: ReadMode,
     ) -> Result<Rows> {
         let path = self.local_path(file);
-        let open = self.opened(file)?;
-        let rows = read::read_rows((&path, open), file, footer, columns, rows, reading);
-        rows.inspect_err(|error| self.failed(file, error))
+        let reader = self.get_or_open(file)?;
+        let rows = read::read_rows((&path, reader), file, footer, columns, rows, reading);
+        rows.inspect_err(|error| self.record_failure(file, error))
     }
 
     /// Reads a whole file against its checksums. A file without checksums is accepted.
@@ -173,17 +177,17 @@ impl DataFiles {
             return Ok(());
         }
         let path = self.local_path(file);
-        let compared = self.open_file(file).and_then(|open| {
-            match first_damaged(open.as_ref(), &file.crc32c) {
+        let result = self.open_file(file).and_then(|reader| {
+            match first_corrupt_offset(reader.as_ref(), &file.crc32c) {
                 Ok(None) => Ok(()),
-                Ok(Some(at)) => {
-                    let message = format!("checksum mismatch at byte {at}");
-                    Err(StorageError::Damaged { path, message })
+                Ok(Some(offset)) => {
+                    let message = format!("checksum mismatch at byte {offset}");
+                    Err(StorageError::CorruptFile { path, message })
                 }
                 Err(error) => Err(StorageError::io("cannot read file", path, error)),
             }
         });
-        compared.inspect_err(|error| self.failed(file, error))
+        result.inspect_err(|error| self.record_failure(file, error))
     }
 
     /// Writes and publishes a file; its name is durable after
@@ -208,27 +212,28 @@ impl DataFiles {
     /// # Errors
     /// When the file cannot be removed.
     pub fn remove(&self, file: &FileEntry) -> Result<()> {
-        self.forget(file);
+        self.release(file);
         self.store.remove(&file.path)
     }
 
     /// Releases the cached data of a file that nobody reads any more.
-    pub fn forget(&self, file: &FileEntry) {
+    pub fn release(&self, file: &FileEntry) {
         self.close(file);
-        self.damaged.forget(&file.path);
+        self.corrupt.forget(&file.path);
     }
 
     /// A new file may take this path, while earlier readers keep the old one.
     fn close(&self, file: &FileEntry) {
         self.footers.forget(&file.path);
-        self.open.forget(&file.path);
+        self.open_files.remove(&file.path);
     }
 
     /// Records that a file could not be read.
-    fn failed(&self, file: &FileEntry, error: &StorageError) {
+    fn record_failure(&self, file: &FileEntry, error: &StorageError) {
         self.close(file);
-        if !self.is_away(file) {
-            self.damaged.note(&file.path, &self.local_path(file), error);
+        if !self.is_evicted(file) {
+            self.corrupt
+                .record(&file.path, &self.local_path(file), error);
         }
     }
 
@@ -237,25 +242,26 @@ impl DataFiles {
     /// # Errors
     /// Names the file.
     pub fn check_length(&self, file: &FileEntry) -> Result<()> {
-        if self.is_away(file) {
+        if self.is_evicted(file) {
             return Ok(());
         }
         let path = self.local_path(file);
-        let checked = match std::fs::metadata(&path) {
-            Ok(found) if found.len() == file.bytes => Ok(()),
-            Ok(found) => {
-                let message = format!("it has {} bytes instead of {}", found.len(), file.bytes);
-                Err(StorageError::Damaged { path, message })
+        let result = match std::fs::metadata(&path) {
+            Ok(metadata) if metadata.len() == file.bytes => Ok(()),
+            Ok(metadata) => {
+                let message = format!("it has {} bytes instead of {}", metadata.len(), file.bytes);
+                Err(StorageError::CorruptFile { path, message })
             }
             Err(error) => Err(StorageError::io("cannot open file", path, error)),
         };
-        checked.inspect_err(|error| self.failed(file, error))
+        result.inspect_err(|error| self.record_failure(file, error))
     }
 
     /// The number of files that were found corrupt or missing, with the error of the first.
     #[must_use]
-    pub fn first_damaged(&self) -> Option<(usize, String)> {
-        self.damaged.first(|path| self.store.path(path))
+    pub fn corrupt_files(&self) -> Option<(usize, String)> {
+        self.corrupt
+            .count_and_first_error(|path| self.store.path(path))
     }
 
     /// The local path of a file.
@@ -268,18 +274,18 @@ impl DataFiles {
     ///
     /// # Errors
     /// When the file does not exist or cannot be fetched; the message names it.
-    pub fn bring(&self, file: &FileEntry) -> Result<()> {
+    pub fn ensure_local(&self, file: &FileEntry) -> Result<()> {
         let path = self.local_path(file);
-        let brought = match std::fs::metadata(&path) {
-            Err(_) if self.is_away(file) => self.open_remote(file)?.complete(),
-            found => found.map(|_| ()),
+        let result = match std::fs::metadata(&path) {
+            Err(_) if self.is_evicted(file) => self.open_remote(file)?.fetch_all(),
+            metadata => metadata.map(|_| ()),
         };
-        brought.map_err(|error| StorageError::io("cannot open file", path, error))
+        result.map_err(|error| StorageError::io("cannot open file", path, error))
     }
 
     /// The number of cached footers, and their size in bytes.
     #[must_use]
-    pub fn footers_kept(&self) -> (usize, usize) {
+    pub fn footer_cache_size(&self) -> (usize, usize) {
         self.footers.size()
     }
 

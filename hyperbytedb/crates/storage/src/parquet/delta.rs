@@ -8,7 +8,7 @@ use points::varint::{push_varint, take_varint, unzigzag, zigzag};
 
 /// The choice of widths for packed differences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Widths {
+pub enum BitWidths {
     /// The narrowest possible width.
     Exact,
     /// 0, 4, 8, 16, 24, 32, 48 or 64 bits, with the same offset wherever it fits.
@@ -22,30 +22,30 @@ const MINIBLOCK: usize = 128;
 const MINIBLOCKS: usize = BLOCK / MINIBLOCK;
 /// The smallest block that Parquet allows. Used for pages of few values, which would be mostly padding otherwise, and
 /// for pages of several series, since a jump spoils a whole block.
-const SMALL: usize = 128;
+const SMALL_BLOCK: usize = 128;
 
 /// The minimum average distance between jumps for large blocks to be worthwhile.
-const JUMPS_APART: usize = 4_096;
+const MIN_JUMP_DISTANCE: usize = 4_096;
 
 /// The offset and width that suit most differences of a page.
 #[derive(Clone, Copy)]
-struct Frame {
+struct DeltaFrame {
     base: i64,
     width: u32,
 }
 
-impl Frame {
-    fn holds(self, low: i64, high: i64) -> bool {
-        low >= self.base && bits(high.wrapping_sub(self.base)) <= self.width
+impl DeltaFrame {
+    fn contains(self, low: i64, high: i64) -> bool {
+        low >= self.base && bit_width(high.wrapping_sub(self.base)) <= self.width
     }
 }
 
 /// The number of bits of an unsigned difference.
-fn bits(value: i64) -> u32 {
+fn bit_width(value: i64) -> u32 {
     64 - value.leading_zeros()
 }
 
-fn aligned(width: u32) -> u32 {
+fn aligned_width(width: u32) -> u32 {
     match width {
         0 => 0,
         1..=4 => 4,
@@ -59,24 +59,24 @@ fn aligned(width: u32) -> u32 {
 }
 
 /// Appends the numbers of a page.
-pub fn encode(values: &[i64], widths: Widths, out: &mut Vec<u8>) {
+pub fn encode(values: &[i64], widths: BitWidths, out: &mut Vec<u8>) {
     let deltas: Vec<i64> = values
         .windows(2)
         .map(|pair| pair[1].wrapping_sub(pair[0]))
         .collect();
     let frame = match widths {
-        Widths::Exact => None,
-        Widths::Aligned => frame_of(&deltas),
+        BitWidths::Exact => None,
+        BitWidths::Aligned => fit_frame(&deltas),
     };
     let jumps = frame.map_or(0, |frame| {
         deltas
             .iter()
-            .filter(|delta| !frame.holds(**delta, **delta))
+            .filter(|delta| !frame.contains(**delta, **delta))
             .count()
     });
-    let small = values.len() <= BLOCK || jumps * JUMPS_APART > values.len();
-    let (block, mini) = if small {
-        (SMALL, SMALL / MINIBLOCKS)
+    let use_small_blocks = values.len() <= BLOCK || jumps * MIN_JUMP_DISTANCE > values.len();
+    let (block, miniblock_len) = if use_small_blocks {
+        (SMALL_BLOCK, SMALL_BLOCK / MINIBLOCKS)
     } else {
         (BLOCK, MINIBLOCK)
     };
@@ -85,70 +85,72 @@ pub fn encode(values: &[i64], widths: Widths, out: &mut Vec<u8>) {
     push_varint(out, values.len() as u64);
     push_varint(out, zigzag(values.first().copied().unwrap_or(0)));
     for block in deltas.chunks(block) {
-        encode_block(block, mini, frame, widths, out);
+        encode_block(block, miniblock_len, frame, widths, out);
     }
 }
 
 /// The range of nearly all differences, rounded up to an aligned width.
-fn frame_of(deltas: &[i64]) -> Option<Frame> {
+fn fit_frame(deltas: &[i64]) -> Option<DeltaFrame> {
     let mut sorted = deltas.to_vec();
-    let few = deltas.len() / 64;
+    let outlier_count = deltas.len() / 64;
     let last = deltas.len().checked_sub(1)?;
-    let low = *sorted.select_nth_unstable(few).1;
-    let high = *sorted.select_nth_unstable(last - few).1;
+    let low = *sorted.select_nth_unstable(outlier_count).1;
+    let high = *sorted.select_nth_unstable(last - outlier_count).1;
     let span = high.wrapping_sub(low);
-    let width = aligned(bits(span));
+    let width = aligned_width(bit_width(span));
     if width > 32 {
         return None;
     }
-    let room = (1_i64 << width) - 1 - span;
-    Some(Frame {
-        base: low.saturating_sub(room / 2),
+    let slack = (1_i64 << width) - 1 - span;
+    Some(DeltaFrame {
+        base: low.saturating_sub(slack / 2),
         width,
     })
 }
 
 fn bounds(deltas: &[i64]) -> (i64, i64) {
-    deltas.iter().fold((i64::MAX, i64::MIN), |(low, high), at| {
-        (low.min(*at), high.max(*at))
-    })
+    deltas
+        .iter()
+        .fold((i64::MAX, i64::MIN), |(low, high), delta| {
+            (low.min(*delta), high.max(*delta))
+        })
 }
 
 fn encode_block(
     block: &[i64],
-    mini: usize,
-    frame: Option<Frame>,
-    widths: Widths,
+    miniblock_len: usize,
+    frame: Option<DeltaFrame>,
+    widths: BitWidths,
     out: &mut Vec<u8>,
 ) {
     let (low, high) = bounds(block);
-    let whole = frame.filter(|frame| frame.holds(low, high));
+    let covering_frame = frame.filter(|frame| frame.contains(low, high));
     let base = match frame {
         Some(frame) if frame.base <= low => frame.base,
         _ => low,
     };
     // Uses the same bit pattern for a difference as elsewhere in the page, if possible.
-    let usual = frame.map_or(0, |frame| if frame.base == base { frame.width } else { 0 });
+    let frame_width = frame.map_or(0, |frame| if frame.base == base { frame.width } else { 0 });
     push_varint(out, zigzag(base));
-    let at = out.len();
-    out.resize(at + MINIBLOCKS, 0);
-    for (number, part) in block.chunks(mini).enumerate() {
-        let exact = bits(bounds(part).1.wrapping_sub(base));
-        let width = match (whole, widths) {
+    let widths_offset = out.len();
+    out.resize(widths_offset + MINIBLOCKS, 0);
+    for (index, miniblock) in block.chunks(miniblock_len).enumerate() {
+        let exact_width = bit_width(bounds(miniblock).1.wrapping_sub(base));
+        let width = match (covering_frame, widths) {
             (Some(frame), _) => frame.width,
-            (None, Widths::Exact) => exact,
-            (None, Widths::Aligned) => aligned(exact.max(usual)),
+            (None, BitWidths::Exact) => exact_width,
+            (None, BitWidths::Aligned) => aligned_width(exact_width.max(frame_width)),
         };
-        out[at + number] = width as u8;
-        pack(part, base, width, mini, out);
+        out[widths_offset + index] = width as u8;
+        pack(miniblock, base, width, miniblock_len, out);
     }
 }
 
-/// Appends `mini` numbers of a given width, padded with zeros.
-fn pack(part: &[i64], base: i64, width: u32, mini: usize, out: &mut Vec<u8>) {
-    let end = out.len() + mini * width as usize / 8;
+/// Appends `miniblock_len` numbers of a given width, padded with zeros.
+fn pack(deltas: &[i64], base: i64, width: u32, miniblock_len: usize, out: &mut Vec<u8>) {
+    let end = out.len() + miniblock_len * width as usize / 8;
     let (mut word, mut filled) = (0_u128, 0_u32);
-    for delta in part {
+    for delta in deltas {
         word |= u128::from(delta.wrapping_sub(base) as u64) << filled;
         filled += width;
         while filled >= 64 {
@@ -162,41 +164,41 @@ fn pack(part: &[i64], base: i64, width: u32, mini: usize, out: &mut Vec<u8>) {
     out.resize(end, 0);
 }
 
-/// Appends the first `wanted` numbers of a page. Returns `None` if the page is invalid or has fewer.
+/// Appends the first `limit` numbers of a page. Returns `None` if the page is invalid or has fewer.
 #[must_use]
-pub fn decode(mut bytes: &[u8], wanted: usize, out: &mut Vec<i64>) -> Option<()> {
+pub fn decode(mut bytes: &[u8], limit: usize, out: &mut Vec<i64>) -> Option<()> {
     let block = usize::try_from(take_varint(&mut bytes)?).ok()?;
-    let minis = usize::try_from(take_varint(&mut bytes)?).ok()?;
+    let miniblock_count = usize::try_from(take_varint(&mut bytes)?).ok()?;
     let count = usize::try_from(take_varint(&mut bytes)?).ok()?;
     let mut value = unzigzag(take_varint(&mut bytes)?);
-    let mini = block.checked_div(minis)?;
-    if wanted > count || mini == 0 || mini % 8 != 0 || mini > 1 << 16 {
+    let miniblock_len = block.checked_div(miniblock_count)?;
+    if limit > count || miniblock_len == 0 || miniblock_len % 8 != 0 || miniblock_len > 1 << 16 {
         return None;
     }
-    if wanted == 0 {
+    if limit == 0 {
         return Some(());
     }
-    out.reserve(wanted);
+    out.reserve(limit);
     out.push(value);
-    let mut left = wanted - 1;
-    while left > 0 {
+    let mut remaining = limit - 1;
+    while remaining > 0 {
         let base = unzigzag(take_varint(&mut bytes)?);
-        let (widths, rest) = bytes.split_at_checked(minis)?;
+        let (widths, rest) = bytes.split_at_checked(miniblock_count)?;
         bytes = rest;
         for width in widths {
-            if left == 0 {
+            if remaining == 0 {
                 break;
             }
             let width = usize::from(*width);
             // The last block may be cut short.
-            let (packed, rest) = bytes.split_at((mini * width / 8).min(bytes.len()));
+            let (packed, rest) = bytes.split_at((miniblock_len * width / 8).min(bytes.len()));
             bytes = rest;
-            let take = left.min(mini);
-            if width > 64 || packed.len() * 8 < take * width {
+            let batch_len = remaining.min(miniblock_len);
+            if width > 64 || packed.len() * 8 < batch_len * width {
                 return None;
             }
-            value = unpack(packed, width, base, value, take, out);
-            left -= take;
+            value = unpack(packed, width, base, value, batch_len, out);
+            remaining -= batch_len;
         }
     }
     Some(())
@@ -204,54 +206,54 @@ pub fn decode(mut bytes: &[u8], wanted: usize, out: &mut Vec<i64>) -> Option<()>
 
 /// Adds up differences of `W` bits, eight at a time: these fill whole bytes, and their positions are known at compile
 /// time.
-fn add_up<const W: usize>(packed: &[u8], base: i64, mut value: i64, sums: &mut [i64]) -> i64 {
+fn prefix_sums<const W: usize>(packed: &[u8], base: i64, mut value: i64, sums: &mut [i64]) -> i64 {
     let mut add = |delta: u64| {
         value = value.wrapping_add(base.wrapping_add(delta as i64));
         value
     };
-    let (eights, rest) = sums.as_chunks_mut::<8>();
-    let first = eights.len() * 8;
-    for (eight, bytes) in eights.iter_mut().zip(packed.as_chunks::<W>().0) {
+    let (groups, rest) = sums.as_chunks_mut::<8>();
+    let first = groups.len() * 8;
+    for (group, bytes) in groups.iter_mut().zip(packed.as_chunks::<W>().0) {
         let mut word = [0; 8];
         word[..W].copy_from_slice(bytes);
         let word = u64::from_le_bytes(word);
-        for (at, sum) in eight.iter_mut().enumerate() {
-            *sum = add(word >> (at * W) & ((1 << W) - 1));
+        for (index, sum) in group.iter_mut().enumerate() {
+            *sum = add(word >> (index * W) & ((1 << W) - 1));
         }
     }
-    for (at, sum) in rest.iter_mut().enumerate() {
-        *sum = add(bits_at(packed, (first + at) * W, W));
+    for (index, sum) in rest.iter_mut().enumerate() {
+        *sum = add(bits_at(packed, (first + index) * W, W));
     }
     value
 }
 
-/// Appends `take` sums and returns the last. `packed` must contain enough bits.
+/// Appends `count` sums and returns the last. `packed` must contain enough bits.
 fn unpack(
     packed: &[u8],
     width: usize,
     base: i64,
     mut value: i64,
-    take: usize,
+    count: usize,
     out: &mut Vec<i64>,
 ) -> i64 {
     let from = out.len();
-    out.resize(from + take, 0);
+    out.resize(from + count, 0);
     let sums = &mut out[from..];
     match width {
-        1 => return add_up::<1>(packed, base, value, sums),
-        2 => return add_up::<2>(packed, base, value, sums),
-        3 => return add_up::<3>(packed, base, value, sums),
-        4 => return add_up::<4>(packed, base, value, sums),
-        5 => return add_up::<5>(packed, base, value, sums),
-        6 => return add_up::<6>(packed, base, value, sums),
-        7 => return add_up::<7>(packed, base, value, sums),
-        8 => return add_up::<8>(packed, base, value, sums),
+        1 => return prefix_sums::<1>(packed, base, value, sums),
+        2 => return prefix_sums::<2>(packed, base, value, sums),
+        3 => return prefix_sums::<3>(packed, base, value, sums),
+        4 => return prefix_sums::<4>(packed, base, value, sums),
+        5 => return prefix_sums::<5>(packed, base, value, sums),
+        6 => return prefix_sums::<6>(packed, base, value, sums),
+        7 => return prefix_sums::<7>(packed, base, value, sums),
+        8 => return prefix_sums::<8>(packed, base, value, sums),
         _ => {}
     }
-    for (at, sum) in sums.iter_mut().enumerate() {
+    for (index, sum) in sums.iter_mut().enumerate() {
         let delta = match width {
             0 => 0,
-            _ => bits_at(packed, at * width, width),
+            _ => bits_at(packed, index * width, width),
         };
         value = value.wrapping_add(base).wrapping_add(delta as i64);
         *sum = value;
@@ -265,17 +267,17 @@ pub(super) fn bits_at(bytes: &[u8], bit: usize, width: usize) -> u64 {
     if width + shift <= 64
         && let Some(word) = bytes.get(byte..byte + 8)
     {
-        let mut eight = [0; 8];
-        eight.copy_from_slice(word);
+        let mut buffer = [0; 8];
+        buffer.copy_from_slice(word);
         let mask = u64::MAX >> (64 - width);
-        return (u64::from_le_bytes(eight) >> shift) & mask;
+        return (u64::from_le_bytes(buffer) >> shift) & mask;
     }
-    let mut sixteen = [0; 16];
-    let there = bytes.get(byte..).unwrap_or_default();
-    let length = there.len().min(16);
-    sixteen[..length].copy_from_slice(&there[..length]);
+    let mut buffer = [0; 16];
+    let tail = bytes.get(byte..).unwrap_or_default();
+    let length = tail.len().min(16);
+    buffer[..length].copy_from_slice(&tail[..length]);
     let mask = u128::MAX >> (128 - width);
-    ((u128::from_le_bytes(sixteen) >> shift) & mask) as u64
+    ((u128::from_le_bytes(buffer) >> shift) & mask) as u64
 }
 
 #[cfg(test)]
@@ -307,23 +309,23 @@ mod tests {
 
     proptest! {
         #[test]
-        fn numbers_round_trip(values in numbers(), wanted in 0..2_000_usize) {
-            for widths in [Widths::Exact, Widths::Aligned] {
+        fn numbers_round_trip(values in numbers(), limit in 0..2_000_usize) {
+            for widths in [BitWidths::Exact, BitWidths::Aligned] {
                 let mut bytes = Vec::new();
                 encode(&values, widths, &mut bytes);
-                let wanted = wanted.min(values.len());
+                let limit = limit.min(values.len());
                 let mut out = Vec::new();
-                decode(&bytes, wanted, &mut out).unwrap();
-                prop_assert_eq!(&out, &values[..wanted]);
+                decode(&bytes, limit, &mut out).unwrap();
+                prop_assert_eq!(&out, &values[..limit]);
                 prop_assert_eq!(decode(&bytes, values.len() + 1, &mut Vec::new()), None);
             }
         }
 
         #[test]
-        fn any_bytes_give_none_or_something_but_no_panic(
-            bytes in prop::collection::vec(any::<u8>(), 0..100), wanted in 0..500_usize,
+        fn decode_never_panics_on_arbitrary_bytes(
+            bytes in prop::collection::vec(any::<u8>(), 0..100), limit in 0..500_usize,
         ) {
-            let _ = decode(&bytes, wanted, &mut Vec::new());
+            let _ = decode(&bytes, limit, &mut Vec::new());
         }
     }
 }

@@ -12,8 +12,8 @@ use parquet::errors::ParquetError;
 use parquet::file::properties::WriterProperties;
 use parquet::schema::types::ColumnDescPtr;
 
-use super::chunk::{self, NumberEncoding};
-use super::delta::Widths;
+use super::delta::BitWidths;
+use super::numeric_writer::{self, NumberEncoding};
 
 /// The layout of a column's values before compression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,11 +39,11 @@ pub fn compression() -> Compression {
 
 fn candidates(data_type: &DataType) -> &'static [ColumnEncoding] {
     use ColumnEncoding::{Dictionary, Numbers, Plain};
-    const ALIGNED: ColumnEncoding = Numbers(NumberEncoding::Delta(Widths::Aligned));
-    const EXACT: ColumnEncoding = Numbers(NumberEncoding::Delta(Widths::Exact));
-    const CODES: ColumnEncoding = Numbers(NumberEncoding::Dictionary(Widths::Exact));
+    const ALIGNED: ColumnEncoding = Numbers(NumberEncoding::Delta(BitWidths::Aligned));
+    const EXACT: ColumnEncoding = Numbers(NumberEncoding::Delta(BitWidths::Exact));
+    const CODES: ColumnEncoding = Numbers(NumberEncoding::Dictionary(BitWidths::Exact));
     const DIGITS: ColumnEncoding = Numbers(NumberEncoding::Digits);
-    const ALIGNED_CODES: ColumnEncoding = Numbers(NumberEncoding::Dictionary(Widths::Aligned));
+    const ALIGNED_CODES: ColumnEncoding = Numbers(NumberEncoding::Dictionary(BitWidths::Aligned));
     match data_type {
         DataType::Int64 | DataType::UInt64 => &[ALIGNED, EXACT, CODES, ALIGNED_CODES, DIGITS],
         DataType::Float64 => &[
@@ -67,7 +67,7 @@ fn candidates(data_type: &DataType) -> &'static [ColumnEncoding] {
 pub fn choose(
     column: &ColumnDescPtr,
     values: &ArrayRef,
-    numbers: Option<&chunk::NumericColumn>,
+    numbers: Option<&numeric_writer::NumericColumn>,
     pages: &[Range<usize>],
 ) -> Result<ColumnEncoding, ParquetError> {
     let candidates = candidates(values.data_type());
@@ -84,7 +84,7 @@ pub fn choose(
         let Some(bytes) = measure(column, values, numbers, &sample, *candidate)? else {
             continue;
         };
-        if best.is_none_or(|(least, _)| bytes < least) {
+        if best.is_none_or(|(min_bytes, _)| bytes < min_bytes) {
             best = Some((bytes, *candidate));
         }
     }
@@ -95,7 +95,7 @@ pub fn choose(
 fn measure(
     column: &ColumnDescPtr,
     values: &ArrayRef,
-    numbers: Option<&chunk::NumericColumn>,
+    numbers: Option<&numeric_writer::NumericColumn>,
     sample: &[Range<usize>],
     encoding: ColumnEncoding,
 ) -> Result<Option<u64>, ParquetError> {
@@ -107,12 +107,12 @@ fn measure(
     let Some(numbers) = numbers else {
         return Ok(None);
     };
-    if !numbers.allow(encoding) {
+    if !numbers.supports(encoding) {
         return Ok(None);
     }
-    let chunk = chunk::write(column, numbers, encoding, sample)?;
+    let chunk = numeric_writer::write(column, numbers, encoding, sample)?;
     // The dictionary is stored once, regardless of the number of rows.
-    let dictionary = chunk.close.metadata.data_page_offset() as u64;
+    let dictionary = chunk.close_result.metadata.data_page_offset() as u64;
     Ok(Some(
         dictionary + scaled(chunk.bytes.len() as u64 - dictionary),
     ))
@@ -157,64 +157,66 @@ mod tests {
     use parquet::basic::Type as Physical;
     use parquet::schema::types::{ColumnDescriptor, ColumnPath, Type};
 
-    fn chosen(values: impl Array + 'static, physical: Physical) -> ColumnEncoding {
+    fn chosen_encoding(values: impl Array + 'static, physical: Physical) -> ColumnEncoding {
         let parquet_type = Type::primitive_type_builder("v", physical).build().unwrap();
         let path = ColumnPath::from("v");
         let column = Arc::new(ColumnDescriptor::new(Arc::new(parquet_type), 1, 0, path));
         let pages = [0..8_000, 8_000..16_000, 16_000..24_000];
         let values = Arc::new(values) as ArrayRef;
-        let numbers = chunk::NumericColumn::of(&values);
+        let numbers = numeric_writer::NumericColumn::from_array(&values);
         choose(&column, &values, numbers.as_ref(), &pages).unwrap()
     }
 
     /// Numbers without a pattern that compression could find.
-    fn scattered(n: u32) -> u32 {
+    fn pseudo_random(n: u32) -> u32 {
         n.wrapping_mul(2_654_435_761) >> 13
     }
 
     #[test]
-    fn small_steps_take_aligned_differences() {
+    fn small_steps_use_aligned_deltas() {
         let mut value = 0;
         let walk = Int64Array::from_iter_values((0..24_000).map(|n| {
-            value += i64::from((scattered(n) % 4 + scattered(n + 50_000) % 4) as i32 - 3);
+            value += i64::from((pseudo_random(n) % 4 + pseudo_random(n + 50_000) % 4) as i32 - 3);
             value
         }));
-        let aligned = NumberEncoding::Delta(Widths::Aligned);
+        let aligned = NumberEncoding::Delta(BitWidths::Aligned);
         assert_eq!(
-            chosen(walk, Physical::INT64),
+            chosen_encoding(walk, Physical::INT64),
             ColumnEncoding::Numbers(aligned)
         );
     }
 
     #[test]
-    fn few_different_numbers_take_a_dictionary() {
+    fn low_cardinality_uses_dictionary() {
         let is_dictionary = |encoding: ColumnEncoding| {
             matches!(
                 encoding,
                 ColumnEncoding::Numbers(NumberEncoding::Dictionary(_))
             )
         };
-        let few = (0..24_000).map(|n| f64::from(scattered(n) % 37) / 3.0);
-        let few = chosen(Float64Array::from_iter_values(few), Physical::DOUBLE);
-        assert!(is_dictionary(few), "{few:?}");
-        let far = (0..24_000).map(|n| i64::from(scattered(n) % 5) * 1_000_000_007);
-        let far = chosen(Int64Array::from_iter_values(far), Physical::INT64);
-        assert!(is_dictionary(far), "{far:?}");
+        let floats = (0..24_000).map(|n| f64::from(pseudo_random(n) % 37) / 3.0);
+        let float_encoding =
+            chosen_encoding(Float64Array::from_iter_values(floats), Physical::DOUBLE);
+        assert!(is_dictionary(float_encoding), "{float_encoding:?}");
+        let integers = (0..24_000).map(|n| i64::from(pseudo_random(n) % 5) * 1_000_000_007);
+        let integer_encoding =
+            chosen_encoding(Int64Array::from_iter_values(integers), Physical::INT64);
+        assert!(is_dictionary(integer_encoding), "{integer_encoding:?}");
     }
 
     #[test]
-    fn noise_with_two_decimals_takes_digits() {
-        let noise = (0..24_000).map(|n| f64::from(scattered(n) % 10_001) / 100.0);
+    fn two_decimal_noise_uses_digit_codes() {
+        let noise = (0..24_000).map(|n| f64::from(pseudo_random(n) % 10_001) / 100.0);
         assert_eq!(
-            chosen(Float64Array::from_iter_values(noise), Physical::DOUBLE),
+            chosen_encoding(Float64Array::from_iter_values(noise), Physical::DOUBLE),
             ColumnEncoding::Numbers(NumberEncoding::Digits)
         );
     }
 
     #[test]
-    fn full_floats_take_none() {
-        let full = (0..24_000).map(|n| f64::from(scattered(n)).sqrt());
-        let encoding = chosen(Float64Array::from_iter_values(full), Physical::DOUBLE);
+    fn full_precision_floats_use_plain_encoding() {
+        let floats = (0..24_000).map(|n| f64::from(pseudo_random(n)).sqrt());
+        let encoding = chosen_encoding(Float64Array::from_iter_values(floats), Physical::DOUBLE);
         assert!(matches!(encoding, ColumnEncoding::Plain(_)), "{encoding:?}");
     }
 }

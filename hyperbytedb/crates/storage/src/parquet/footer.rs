@@ -11,11 +11,11 @@ use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData};
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 
-use super::chunks::Chunks;
-use super::dictionaries::Dictionaries;
+use super::chunk_reader::FileChunkReader;
+use super::dictionary_cache::DictionaryCache;
 use super::intervals::Intervals;
 use super::page_cache::PageCache;
-use super::series_ranges::{self, SeriesList, SeriesReader, Span};
+use super::series_ranges::{self, SeriesList, SeriesReader, SeriesSpan};
 use super::{INTERVALS_KEY, SERIES_KEY};
 use crate::error::{Result, StorageError};
 use crate::files::ReadAt;
@@ -36,10 +36,10 @@ pub struct Footer {
     pub pages: Vec<TimePage>,
     pub intervals: Intervals,
     /// The cache for the dictionaries of all files.
-    pub dictionaries: Arc<Dictionaries>,
+    pub dictionaries: Arc<DictionaryCache>,
     pub page_cache: Arc<PageCache>,
     /// The number of the file in both caches.
-    pub number: u64,
+    pub cache_id: u64,
     /// The approximate size in memory in bytes.
     bytes: usize,
 }
@@ -51,7 +51,7 @@ struct FileSeriesIds {
     /// The state of the index: how many series were dropped, and, if a series of the file was missing, how many ids
     /// were issued.
     drops: u64,
-    ids_given: Option<usize>,
+    issued_ids: Option<usize>,
 }
 
 /// Higher than any series id.
@@ -61,7 +61,7 @@ impl Footer {
     /// Reads the series of the file one by one; `None` if their list is damaged.
     #[must_use]
     pub fn series_reader(&self) -> Option<SeriesReader> {
-        text_of(&self.metadata, SERIES_KEY).and_then(SeriesReader::new)
+        find_metadata_value(&self.metadata, SERIES_KEY).and_then(SeriesReader::new)
     }
 
     /// The index of a column in the file.
@@ -69,14 +69,14 @@ impl Footer {
     pub fn leaf(&self, name: &str) -> Option<usize> {
         let leaves = self.metadata.parquet_schema().columns();
         let sorted = &self.leaves_by_name;
-        let found = sorted.binary_search_by_key(&name, |leaf| leaves[*leaf].name());
-        Some(sorted[found.ok()?])
+        let position = sorted.binary_search_by_key(&name, |leaf| leaves[*leaf].name());
+        Some(sorted[position.ok()?])
     }
 
     /// The text under a key.
     #[must_use]
-    pub fn text(&self, key: &str) -> Option<&str> {
-        text_of(&self.metadata, key)
+    pub fn metadata_value(&self, key: &str) -> Option<&str> {
+        find_metadata_value(&self.metadata, key)
     }
 
     /// Returns true if the series are in the order of their keys, as in all but old files.
@@ -91,7 +91,7 @@ impl Footer {
         // Eight bytes for a number, and one for its null flag.
         const VALUE: u64 = 9;
         let groups = self.metadata.metadata().row_groups().iter();
-        let of_row = groups.map(|group| {
+        let row_sizes = groups.map(|group| {
             let texts = group.columns().iter();
             let texts = texts.filter_map(|column| column.unencoded_byte_array_data_bytes());
             let texts = texts
@@ -100,11 +100,11 @@ impl Footer {
             let rows = u64::try_from(group.num_rows()).unwrap_or(0);
             VALUE * group.num_columns() as u64 + texts / rows.max(1)
         });
-        of_row.max().unwrap_or(0)
+        row_sizes.max().unwrap_or(0)
     }
 
     /// The time pages that contain rows of a series, each with the number of these rows.
-    pub fn pages_of(&self, span: Span) -> impl Iterator<Item = (&TimePage, u64)> {
+    pub fn pages_in_span(&self, span: SeriesSpan) -> impl Iterator<Item = (&TimePage, u64)> {
         let end = span.first_row + span.rows;
         let from = self
             .pages
@@ -122,24 +122,25 @@ impl Footer {
     pub fn visit_ranges(
         &self,
         index: &SeriesIndex,
-        wanted: Option<&SeriesSet>,
-        visit: &mut dyn FnMut(Span, SeriesId),
+        selection: Option<&SeriesSet>,
+        visit: &mut dyn FnMut(SeriesSpan, SeriesId),
     ) {
-        match wanted {
-            Some(wanted) if self.sorted && wanted.len() < self.series.count() as u64 / 32 => {
-                let place = |id| Some((self.series.find(index.key(id))?, id));
-                let live = wanted.iter().filter(|id| index.is_live(*id));
-                let mut places: Vec<(usize, SeriesId)> = live.filter_map(place).collect();
-                places.sort_unstable();
-                for (at, id) in places {
-                    visit(self.series.span(at), id);
+        match selection {
+            Some(selection) if self.sorted && selection.len() < self.series.count() as u64 / 32 => {
+                let locate = |id| Some((self.series.find(index.key(id))?, id));
+                let live = selection.iter().filter(|id| index.is_live(*id));
+                let mut positions: Vec<(usize, SeriesId)> = live.filter_map(locate).collect();
+                positions.sort_unstable();
+                for (position, id) in positions {
+                    visit(self.series.span(position), id);
                 }
             }
-            wanted => {
+            selection => {
                 let series_ids = self.series_ids(index);
-                for (at, id) in series_ids.ids.iter().enumerate() {
-                    if *id != NO_SERIES && wanted.is_none_or(|wanted| wanted.contains(*id)) {
-                        visit(self.series.span(at), *id);
+                for (position, id) in series_ids.ids.iter().enumerate() {
+                    if *id != NO_SERIES && selection.is_none_or(|selection| selection.contains(*id))
+                    {
+                        visit(self.series.span(position), *id);
                     }
                 }
             }
@@ -148,20 +149,20 @@ impl Footer {
 
     fn series_ids(&self, index: &SeriesIndex) -> Arc<FileSeriesIds> {
         if let Some(series_ids) = &*self.series_ids.lock()
-            && series_ids.drops == index.drops()
+            && series_ids.drops == index.drop_count()
             && series_ids
-                .ids_given
-                .is_none_or(|count| count == index.ids_given())
+                .issued_ids
+                .is_none_or(|count| count == index.issued_ids())
         {
             return series_ids.clone();
         }
-        let find = |at| index.find(self.series.key(at)).unwrap_or(NO_SERIES);
+        let find = |position| index.find(self.series.key(position)).unwrap_or(NO_SERIES);
         let ids: Vec<SeriesId> = (0..self.series.count()).map(find).collect();
-        let ids_given = ids.contains(&NO_SERIES).then(|| index.ids_given());
+        let issued_ids = ids.contains(&NO_SERIES).then(|| index.issued_ids());
         let series_ids = Arc::new(FileSeriesIds {
             ids,
-            drops: index.drops(),
-            ids_given,
+            drops: index.drop_count(),
+            issued_ids,
         });
         *self.series_ids.lock() = Some(series_ids.clone());
         series_ids
@@ -177,29 +178,29 @@ pub struct TimePage {
 }
 
 /// Opens a file.
-pub type Open<'a> = dyn Fn() -> Result<Arc<dyn ReadAt>> + 'a;
+pub type OpenFile<'a> = dyn Fn() -> Result<Arc<dyn ReadAt>> + 'a;
 
 /// A cache of recently used footers, by their paths in the catalog.
 pub struct FooterCache {
     footers: Mutex<LruCache<String, Arc<Footer>>>,
     /// The maximum size of all footers in bytes. A larger footer is kept alone.
-    bytes_max: usize,
+    max_bytes: usize,
     /// The size of all footers.
     bytes: AtomicUsize,
-    dictionaries: Arc<Dictionaries>,
+    dictionaries: Arc<DictionaryCache>,
     page_cache: Arc<PageCache>,
 }
 
 impl FooterCache {
     /// Creates caches for footers and pages with the given sizes in bytes.
     #[must_use]
-    pub fn new(bytes_max: usize, page_bytes_max: usize) -> Self {
+    pub fn new(max_bytes: usize, max_page_bytes: usize) -> Self {
         Self {
             footers: Mutex::new(LruCache::unbounded()),
-            bytes_max,
+            max_bytes,
             bytes: AtomicUsize::new(0),
             dictionaries: Arc::default(),
-            page_cache: Arc::new(PageCache::new(page_bytes_max)),
+            page_cache: Arc::new(PageCache::new(max_page_bytes)),
         }
     }
 
@@ -208,27 +209,27 @@ impl FooterCache {
         &self.page_cache
     }
 
-    fn read(&self, place: &Path, open: &Open<'_>, with_series: bool) -> Result<Footer> {
+    fn read(&self, local_path: &Path, open: &OpenFile<'_>, with_series: bool) -> Result<Footer> {
         let (dictionaries, pages) = (self.dictionaries.clone(), self.page_cache.clone());
-        read_footer(place, open()?, (dictionaries, pages), with_series)
+        read_footer(local_path, open()?, (dictionaries, pages), with_series)
     }
 
-    /// The footer of a file. `open` opens the file, and errors name it as `place`.
+    /// The footer of a file. `open` opens the file, and errors name it as `local_path`.
     ///
     /// # Errors
     /// When the file is missing or damaged; the message names it.
-    pub fn get(&self, place: &Path, path: &str, open: &Open<'_>) -> Result<Arc<Footer>> {
+    pub fn get(&self, local_path: &Path, path: &str, open: &OpenFile<'_>) -> Result<Arc<Footer>> {
         if let Some(footer) = self.footers.lock().get(path) {
             return Ok(footer.clone());
         }
-        let footer = self.read(place, open, true)?;
+        let footer = self.read(local_path, open, true)?;
         let footer = Arc::new(footer);
         let mut footers = self.footers.lock();
         let mut bytes = self.bytes.load(Ordering::Relaxed) + footer.bytes;
         if let Some((_, replaced)) = footers.push(path.to_owned(), footer.clone()) {
             bytes -= replaced.bytes;
         }
-        while bytes > self.bytes_max && footers.len() > 1 {
+        while bytes > self.max_bytes && footers.len() > 1 {
             let Some((_, oldest)) = footers.pop_lru() else {
                 break;
             };
@@ -243,11 +244,16 @@ impl FooterCache {
     ///
     /// # Errors
     /// As [`FooterCache::get`].
-    pub fn get_once(&self, place: &Path, path: &str, open: &Open<'_>) -> Result<Arc<Footer>> {
+    pub fn get_uncached(
+        &self,
+        local_path: &Path,
+        path: &str,
+        open: &OpenFile<'_>,
+    ) -> Result<Arc<Footer>> {
         if let Some(footer) = self.footers.lock().peek(path) {
             return Ok(footer.clone());
         }
-        let footer = self.read(place, open, false)?;
+        let footer = self.read(local_path, open, false)?;
         Ok(Arc::new(footer))
     }
 
@@ -268,17 +274,17 @@ impl FooterCache {
     }
 }
 
-pub(super) fn damaged(path: &Path, message: impl std::fmt::Display) -> StorageError {
-    StorageError::Damaged {
+pub(super) fn corruption_error(path: &Path, message: impl std::fmt::Display) -> StorageError {
+    StorageError::CorruptFile {
         path: path.to_path_buf(),
         message: message.to_string(),
     }
 }
 
 /// Converts a read error. A file whose bytes could not be read now may be intact, and must not count as damaged.
-pub(super) fn unreadable(path: &Path, error: &io::Error) -> StorageError {
+pub(super) fn read_error(path: &Path, error: &io::Error) -> StorageError {
     match error.kind() {
-        io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData => damaged(path, error),
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData => corruption_error(path, error),
         _ => StorageError::io("cannot read file", path, error),
     }
 }
@@ -286,20 +292,21 @@ pub(super) fn unreadable(path: &Path, error: &io::Error) -> StorageError {
 fn read_footer(
     path: &Path,
     file: Arc<dyn ReadAt>,
-    (dictionaries, page_cache): (Arc<Dictionaries>, Arc<PageCache>),
+    (dictionaries, page_cache): (Arc<DictionaryCache>, Arc<PageCache>),
     with_series: bool,
 ) -> Result<Footer> {
-    let file = Chunks::new(file).map_err(|error| StorageError::io("cannot read", path, error))?;
+    let file =
+        FileChunkReader::new(file).map_err(|error| StorageError::io("cannot read", path, error))?;
     // Skips the Arrow schema that is stored for other readers: Parquet's own types suffice, and the library panics on a
     // damaged schema.
     let options = ArrowReaderOptions::new()
         .with_skip_arrow_metadata(true)
         .with_page_index_policy(PageIndexPolicy::Optional);
     let metadata = ArrowReaderMetadata::load(&file, options)
-        .map_err(|error| file.failures().explain(path, error))?;
-    let text = text_of(&metadata, SERIES_KEY);
-    let intervals = text_of(&metadata, INTERVALS_KEY);
-    let listed = match with_series {
+        .map_err(|error| file.read_error().to_storage_error(path, error))?;
+    let text = find_metadata_value(&metadata, SERIES_KEY);
+    let intervals = find_metadata_value(&metadata, INTERVALS_KEY);
+    let decoded = match with_series {
         true => text.and_then(|text| {
             let series = series_ranges::decode(text)?;
             let sorted = series.is_sorted();
@@ -307,19 +314,19 @@ fn read_footer(
             Some((series, sorted, intervals))
         }),
         false => text.and_then(|text| {
-            let mut walk = Spans::new(text)?;
-            let intervals = intervals.map(|text| Intervals::decode(text, &mut walk));
+            let mut spans = SeriesSpans::new(text)?;
+            let intervals = intervals.map(|text| Intervals::decode(text, &mut spans));
             // Without intervals, the remaining series must still be read.
-            walk.by_ref().for_each(drop);
-            (!walk.is_damaged).then(|| (SeriesList::default(), walk.sorted, intervals))
+            spans.by_ref().for_each(drop);
+            (!spans.is_corrupt).then(|| (SeriesList::default(), spans.sorted, intervals))
         }),
     };
-    let (series, sorted, intervals) = listed
-        .ok_or_else(|| damaged(path, "series list in the footer is missing or unreadable"))?;
+    let (series, sorted, intervals) = decoded.ok_or_else(|| {
+        corruption_error(path, "series list in the footer is missing or unreadable")
+    })?;
     let intervals = match intervals {
-        Some(intervals) => {
-            intervals.ok_or_else(|| damaged(path, "interval list in the footer is unreadable"))?
-        }
+        Some(intervals) => intervals
+            .ok_or_else(|| corruption_error(path, "interval list in the footer is unreadable"))?,
         // Older files have none.
         None => Intervals::default(),
     };
@@ -342,7 +349,7 @@ fn read_footer(
         series_ids: Mutex::new(None),
         pages,
         intervals,
-        number: dictionaries.number(),
+        cache_id: dictionaries.allocate_file_id(),
         dictionaries,
         page_cache,
         bytes,
@@ -350,40 +357,40 @@ fn read_footer(
 }
 
 /// The rows of all series of a file, computed one by one without keeping them.
-struct Spans {
+struct SeriesSpans {
     reader: SeriesReader,
     last_key: Vec<u8>,
     /// Whether the keys are in ascending order.
     sorted: bool,
-    is_damaged: bool,
+    is_corrupt: bool,
 }
 
-impl Spans {
+impl SeriesSpans {
     fn new(text: &str) -> Option<Self> {
         Some(Self {
             reader: SeriesReader::new(text)?,
             last_key: Vec::new(),
             sorted: true,
-            is_damaged: false,
+            is_corrupt: false,
         })
     }
 }
 
-impl Iterator for Spans {
-    type Item = Span;
+impl Iterator for SeriesSpans {
+    type Item = SeriesSpan;
 
-    fn next(&mut self) -> Option<Span> {
-        let (key, span) = self.reader.current().filter(|_| !self.is_damaged)?;
+    fn next(&mut self) -> Option<SeriesSpan> {
+        let (key, span) = self.reader.current().filter(|_| !self.is_corrupt)?;
         self.sorted &= span.first_row == 0 || self.last_key.as_slice() < key;
         self.last_key.clear();
         self.last_key.extend_from_slice(key);
-        self.is_damaged = self.reader.advance().is_none();
+        self.is_corrupt = self.reader.advance().is_none();
         Some(span)
     }
 }
 
 /// The text under a key of the footer.
-fn text_of<'a>(metadata: &'a ArrowReaderMetadata, key: &str) -> Option<&'a str> {
+fn find_metadata_value<'a>(metadata: &'a ArrowReaderMetadata, key: &str) -> Option<&'a str> {
     let pairs = metadata.metadata().file_metadata().key_value_metadata()?;
     let pair = pairs.iter().find(|pair| pair.key == key)?;
     pair.value.as_deref()
@@ -396,7 +403,7 @@ fn time_pages(metadata: &ParquetMetaData) -> Option<Vec<TimePage>> {
         .columns()
         .iter()
         .position(|column| column.name() == "time")?;
-    let (bounds, places) = (metadata.column_index()?, metadata.offset_index()?);
+    let (bounds, offset_index) = (metadata.column_index()?, metadata.offset_index()?);
     let mut pages = Vec::new();
     let mut group_start = 0_u64;
     for (group, row_group) in metadata.row_groups().iter().enumerate() {
@@ -404,13 +411,13 @@ fn time_pages(metadata: &ParquetMetaData) -> Option<Vec<TimePage>> {
         let ColumnIndexMetaData::INT64(bounds) = bounds.get(group)?.get(time)? else {
             return None;
         };
-        let places = places.get(group)?.get(time)?.page_locations();
-        for (page, place) in places.iter().enumerate() {
-            let end_row = places
+        let locations = offset_index.get(group)?.get(time)?.page_locations();
+        for (page, location) in locations.iter().enumerate() {
+            let end_row = locations
                 .get(page + 1)
                 .map_or(group_end, |next| group_start + next.first_row_index as u64);
             pages.push(TimePage {
-                first_row: group_start + place.first_row_index as u64,
+                first_row: group_start + location.first_row_index as u64,
                 end_row,
                 min_time: *bounds.min_value(page)?,
                 max_time: *bounds.max_value(page)?,

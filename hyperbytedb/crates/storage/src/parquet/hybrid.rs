@@ -7,26 +7,26 @@ use super::delta::bits_at;
 
 /// Appends numbers that all fit into `width` bits (32 at most).
 pub fn encode(values: &[u32], width: usize, out: &mut Vec<u8>) {
-    let mut at = 0;
+    let mut position = 0;
     // The start of the group that is not written yet.
     let mut packed_from = 0;
-    while at < values.len() {
-        let value = values[at];
-        let run = values[at..]
+    while position < values.len() {
+        let value = values[position];
+        let run_length = values[position..]
             .iter()
             .take_while(|next| **next == value)
             .count();
-        let aligned = (at - packed_from) % 8;
+        let group_offset = (position - packed_from) % 8;
         // A run begins at the end of a group.
-        let lent = (8 - aligned) % 8;
-        if run >= lent + 16 {
-            pack(&values[packed_from..at + lent], width, out);
-            push_varint(out, ((run - lent) as u64) << 1);
+        let padding = (8 - group_offset) % 8;
+        if run_length >= padding + 16 {
+            pack(&values[packed_from..position + padding], width, out);
+            push_varint(out, ((run_length - padding) as u64) << 1);
             out.extend_from_slice(&value.to_le_bytes()[..width.div_ceil(8)]);
-            at += run;
-            packed_from = at;
+            position += run_length;
+            packed_from = position;
         } else {
-            at += run;
+            position += run_length;
         }
     }
     pack(&values[packed_from..], width, out);
@@ -55,74 +55,74 @@ fn pack(values: &[u32], width: usize, out: &mut Vec<u8>) {
     out.resize(end, 0);
 }
 
-/// Appends the first `wanted` numbers. Returns `None` if the bytes are invalid or contain fewer.
+/// Appends the first `count` numbers. Returns `None` if the bytes are invalid or contain fewer.
 #[must_use]
-pub fn decode(mut bytes: &[u8], width: usize, wanted: usize, out: &mut Vec<u32>) -> Option<()> {
+pub fn decode(mut bytes: &[u8], width: usize, count: usize, out: &mut Vec<u32>) -> Option<()> {
     if width > 32 {
         return None;
     }
     if width == 0 {
-        out.resize(out.len() + wanted, 0);
+        out.resize(out.len() + count, 0);
         return Some(());
     }
-    let mut left = wanted;
-    out.reserve(wanted);
-    while left > 0 {
-        let head = usize::try_from(take_varint(&mut bytes)?).ok()?;
-        let take;
-        if head & 1 == 1 {
-            let length = (head >> 1).checked_mul(width)?;
+    let mut remaining = count;
+    out.reserve(count);
+    while remaining > 0 {
+        let header = usize::try_from(take_varint(&mut bytes)?).ok()?;
+        let batch_len;
+        if header & 1 == 1 {
+            let length = (header >> 1).checked_mul(width)?;
             // The last group may be cut short.
             let (packed, rest) = bytes.split_at(length.min(bytes.len()));
-            take = left.min((head >> 1).saturating_mul(8));
-            if packed.len() * 8 < take * width {
+            batch_len = remaining.min((header >> 1).saturating_mul(8));
+            if packed.len() * 8 < batch_len * width {
                 return None;
             }
-            unpack(packed, width, take, out);
+            unpack(packed, width, batch_len, out);
             bytes = rest;
         } else {
             let (value, rest) = bytes.split_at_checked(width.div_ceil(8))?;
-            let mut four = [0; 4];
-            four[..value.len()].copy_from_slice(value);
-            take = left.min(head >> 1);
-            out.resize(out.len() + take, u32::from_le_bytes(four));
+            let mut buffer = [0; 4];
+            buffer[..value.len()].copy_from_slice(value);
+            batch_len = remaining.min(header >> 1);
+            out.resize(out.len() + batch_len, u32::from_le_bytes(buffer));
             bytes = rest;
         }
-        if take == 0 {
+        if batch_len == 0 {
             return None;
         }
-        left -= take;
+        remaining -= batch_len;
     }
     Some(())
 }
 
-/// Appends `take` numbers; `packed` must contain enough bits. A group of eight starts at a byte, and up to a width of
+/// Appends `count` numbers; `packed` must contain enough bits. A group of eight starts at a byte, and up to a width of
 /// 16 bits it fits into one integer.
-fn unpack(packed: &[u8], width: usize, take: usize, out: &mut Vec<u32>) {
+fn unpack(packed: &[u8], width: usize, count: usize, out: &mut Vec<u32>) {
     let mask = (1_u64 << width) - 1;
     let from = out.len();
-    out.resize(from + take, 0);
+    out.resize(from + count, 0);
     let (groups, _) = out[from..].as_chunks_mut::<8>();
-    let mut done = 0;
+    let mut unpacked_count = 0;
     for group in groups {
-        let bytes = &packed[done / 8 * width..];
+        let bytes = &packed[unpacked_count / 8 * width..];
         if let (1..=8, Some(word)) = (width, bytes.first_chunk()) {
             let word = u64::from_le_bytes(*word);
-            for (at, number) in group.iter_mut().enumerate() {
-                *number = ((word >> (at * width)) & mask) as u32;
+            for (index, number) in group.iter_mut().enumerate() {
+                *number = ((word >> (index * width)) & mask) as u32;
             }
         } else if let (9..=16, Some(word)) = (width, bytes.first_chunk()) {
             let word = u128::from_le_bytes(*word);
-            for (at, number) in group.iter_mut().enumerate() {
-                *number = ((word >> (at * width)) as u64 & mask) as u32;
+            for (index, number) in group.iter_mut().enumerate() {
+                *number = ((word >> (index * width)) as u64 & mask) as u32;
             }
         } else {
             break;
         }
-        done += 8;
+        unpacked_count += 8;
     }
-    for (at, number) in out[from..].iter_mut().enumerate().skip(done) {
-        *number = bits_at(packed, at * width, width) as u32;
+    for (index, number) in out[from..].iter_mut().enumerate().skip(unpacked_count) {
+        *number = bits_at(packed, index * width, width) as u32;
     }
 }
 
@@ -136,26 +136,26 @@ mod tests {
         fn numbers_round_trip(
             width in 1..=32_usize,
             runs in prop::collection::vec((any::<u32>(), prop_oneof![Just(1), 1..80_usize]), 0..60),
-            cut in 0..100_usize,
+            omitted in 0..100_usize,
         ) {
             let mask = u32::MAX >> (32 - width);
             let values: Vec<u32> = runs
                 .iter()
-                .flat_map(|(value, times)| std::iter::repeat_n(value & mask, *times))
+                .flat_map(|(value, repeats)| std::iter::repeat_n(value & mask, *repeats))
                 .collect();
             let mut bytes = Vec::new();
             encode(&values, width, &mut bytes);
-            let wanted = values.len() - cut.min(values.len());
+            let count = values.len() - omitted.min(values.len());
             let mut out = Vec::new();
-            decode(&bytes, width, wanted, &mut out).unwrap();
-            prop_assert_eq!(&out, &values[..wanted]);
+            decode(&bytes, width, count, &mut out).unwrap();
+            prop_assert_eq!(&out, &values[..count]);
         }
 
         #[test]
-        fn any_bytes_give_none_or_something_but_no_panic(
-            bytes in prop::collection::vec(any::<u8>(), 0..60), width in 0..40_usize, wanted in 0..500_usize,
+        fn decode_never_panics_on_arbitrary_bytes(
+            bytes in prop::collection::vec(any::<u8>(), 0..60), width in 0..40_usize, count in 0..500_usize,
         ) {
-            let _ = decode(&bytes, width, wanted, &mut Vec::new());
+            let _ = decode(&bytes, width, count, &mut Vec::new());
         }
     }
 }

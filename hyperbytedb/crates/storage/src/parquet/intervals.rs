@@ -13,15 +13,15 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use points::varint::{push_varint, take_varint};
 
-use super::series_ranges::{Span, unpacked};
+use super::series_ranges::{SeriesSpan, decompress_text};
 
 /// Series with fewer rows fit into one page anyway, and there may be very many of them.
-const ROWS_MIN: usize = 8;
+const MIN_SERIES_ROWS: usize = 8;
 /// The minimum average number of rows per progression; with fewer, the times do not count as regular.
-const ROWS_EACH_MIN: usize = 64;
+const MIN_ROWS_PER_PROGRESSION: usize = 64;
 /// The maximum number of progressions of one series in memory, in addition to those that its rows allow. A series with
 /// more counts as irregular, whatever its later times are.
-const FOUND_MAX: usize = 65_536;
+const MAX_EXTRA_PROGRESSIONS: usize = 65_536;
 
 /// Rows of one series whose times have the same distance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,12 +40,12 @@ impl Progression {
     }
 
     /// The time of one of its rows.
-    fn time_of(&self, row: u64) -> i64 {
+    fn time_at(&self, row: u64) -> i64 {
         self.first_time + (row - self.first_row) as i64 * self.step
     }
 
     fn last_time(&self) -> i64 {
-        self.time_of(self.end_row() - 1)
+        self.time_at(self.end_row() - 1)
     }
 
     /// The number of its rows before a time.
@@ -54,10 +54,10 @@ impl Progression {
             return 0;
         }
         // `time` is later than the first time, so the difference is positive and fits.
-        let since = time.wrapping_sub(self.first_time) as u64;
+        let elapsed = time.wrapping_sub(self.first_time) as u64;
         match self.step as u64 {
             0 => self.rows,
-            step => since.div_ceil(step).min(self.rows),
+            step => elapsed.div_ceil(step).min(self.rows),
         }
     }
 }
@@ -72,63 +72,65 @@ struct RelativeProgression {
 
 /// Finds the progressions of a series' times as they arrive.
 #[derive(Debug, Default)]
-struct Finder {
-    found: Vec<RelativeProgression>,
+struct ProgressionFinder {
+    progressions: Vec<RelativeProgression>,
     rows: usize,
     last_time: i64,
     /// The times are not ascending, or form no progressions.
     irregular: bool,
 }
 
-impl Finder {
+impl ProgressionFinder {
     fn push(&mut self, times: &[i64]) {
         for time in times {
             self.rows += 1;
             if !self.irregular {
-                self.take(*time);
+                self.push_time(*time);
             }
             self.last_time = *time;
         }
     }
 
-    fn take(&mut self, time: i64) {
-        let begin = |gap| RelativeProgression {
+    fn push_time(&mut self, time: i64) {
+        let new_progression = |gap| RelativeProgression {
             gap,
             rows: 1,
             step: 0,
         };
-        let Some(last) = self.found.last_mut() else {
-            self.found.push(begin(0));
+        let Some(last) = self.progressions.last_mut() else {
+            self.progressions.push(new_progression(0));
             return;
         };
         match time.checked_sub(self.last_time) {
-            Some(since) if since > 0 && (last.rows == 1 || last.step == since) => {
-                last.step = since;
+            Some(delta) if delta > 0 && (last.rows == 1 || last.step == delta) => {
+                last.step = delta;
                 last.rows += 1;
             }
-            Some(since) if since > 0 => {
-                self.found.push(begin(since));
-                if self.found.len() > FOUND_MAX + self.rows / ROWS_EACH_MIN {
-                    self.give_up();
+            Some(delta) if delta > 0 => {
+                self.progressions.push(new_progression(delta));
+                if self.progressions.len()
+                    > MAX_EXTRA_PROGRESSIONS + self.rows / MIN_ROWS_PER_PROGRESSION
+                {
+                    self.mark_irregular();
                 }
             }
-            _ => self.give_up(),
+            _ => self.mark_irregular(),
         }
     }
 
-    fn give_up(&mut self) {
+    fn mark_irregular(&mut self) {
         self.irregular = true;
-        self.found = Vec::new();
+        self.progressions = Vec::new();
     }
 
     /// Returns the progressions of all times, or none if there are too many, and starts anew.
     fn finish(&mut self) -> Vec<RelativeProgression> {
-        let done = std::mem::take(self);
-        let most = 1 + done.rows / ROWS_EACH_MIN;
-        if done.rows < ROWS_MIN || done.found.len() > most {
+        let finder = std::mem::take(self);
+        let max_progressions = 1 + finder.rows / MIN_ROWS_PER_PROGRESSION;
+        if finder.rows < MIN_SERIES_ROWS || finder.progressions.len() > max_progressions {
             return Vec::new();
         }
-        done.found
+        finder.progressions
     }
 }
 
@@ -136,7 +138,7 @@ impl Finder {
 #[derive(Debug, Default)]
 pub struct IntervalsEncoder {
     out: Vec<u8>,
-    series: Finder,
+    series: ProgressionFinder,
 }
 
 impl IntervalsEncoder {
@@ -147,15 +149,15 @@ impl IntervalsEncoder {
 
     /// Ends the current series.
     pub fn end_series(&mut self) {
-        let list = self.series.finish();
-        push_varint(&mut self.out, list.len() as u64);
-        for (at, part) in list.iter().enumerate() {
-            if at > 0 {
-                push_varint(&mut self.out, part.gap as u64);
+        let progressions = self.series.finish();
+        push_varint(&mut self.out, progressions.len() as u64);
+        for (index, progression) in progressions.iter().enumerate() {
+            if index > 0 {
+                push_varint(&mut self.out, progression.gap as u64);
             }
-            push_varint(&mut self.out, part.rows as u64);
-            if part.rows > 1 {
-                push_varint(&mut self.out, part.step as u64);
+            push_varint(&mut self.out, progression.rows as u64);
+            if progression.rows > 1 {
+                push_varint(&mut self.out, progression.step as u64);
             }
         }
     }
@@ -173,70 +175,73 @@ impl IntervalsEncoder {
 #[derive(Debug, Default)]
 pub struct Intervals {
     /// In the order of rows. Each series is contained completely or not at all.
-    list: Vec<Progression>,
+    progressions: Vec<Progression>,
     /// True if all series are contained, which spares readers a search for each.
-    has_all: bool,
+    all_regular: bool,
 }
 
 impl Intervals {
     /// Decodes the text of a footer, for series with the given rows; `None` if it is damaged.
     #[must_use]
-    pub fn decode(text: &str, series: impl Iterator<Item = Span>) -> Option<Self> {
-        let bytes = unpacked(text)?;
+    pub fn decode(text: &str, series: impl Iterator<Item = SeriesSpan>) -> Option<Self> {
+        let bytes = decompress_text(text)?;
         let mut rest = bytes.as_slice();
-        let (mut list, mut has_all) = (Vec::new(), true);
+        let (mut progressions, mut all_regular) = (Vec::new(), true);
         for span in series {
             let count = take_varint(&mut rest)?;
-            has_all &= count > 0;
+            all_regular &= count > 0;
             if count > 0 {
-                take_series(&mut rest, count, span, &mut list)?;
+                take_series(&mut rest, count, span, &mut progressions)?;
             }
         }
-        list.shrink_to_fit();
-        rest.is_empty().then_some(Self { list, has_all })
+        progressions.shrink_to_fit();
+        rest.is_empty().then_some(Self {
+            progressions,
+            all_regular,
+        })
     }
 
     /// Bytes in memory.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.list.len() * size_of::<Progression>()
+        self.progressions.len() * size_of::<Progression>()
     }
 
     /// The progressions of one series; empty if its times are not regular.
-    fn of(&self, rows: &Range<u64>) -> &[Progression] {
+    fn progressions_for(&self, rows: &Range<u64>) -> &[Progression] {
         let from = self
-            .list
-            .partition_point(|part| part.end_row() <= rows.start);
-        let count = self.list[from..]
+            .progressions
+            .partition_point(|progression| progression.end_row() <= rows.start);
+        let count = self.progressions[from..]
             .iter()
-            .take_while(|part| part.first_row < rows.end)
+            .take_while(|progression| progression.first_row < rows.end)
             .count();
-        let parts = &self.list[from..from + count];
-        match parts.first() {
-            Some(first) if first.first_row <= rows.start => parts,
+        let progressions = &self.progressions[from..from + count];
+        match progressions.first() {
+            Some(first) if first.first_row <= rows.start => progressions,
             _ => &[],
         }
     }
 
     /// Returns true if the times of the series with this row are regular.
     #[must_use]
-    pub fn know(&self, row: u64) -> bool {
-        self.has_all || !self.of(&(row..row + 1)).is_empty()
+    pub fn is_regular(&self, row: u64) -> bool {
+        self.all_regular || !self.progressions_for(&(row..row + 1)).is_empty()
     }
 
     /// The rows of a series within a range of time (both ends included), with the times of the first and the last of
     /// them; `None` if its times are not regular.
     #[must_use]
-    pub fn rows_in(&self, span: &Span, time: (i64, i64)) -> Option<(Range<u64>, (i64, i64))> {
-        let parts = self.of(&(span.first_row..span.first_row + span.rows));
+    pub fn rows_in(&self, span: &SeriesSpan, time: (i64, i64)) -> Option<(Range<u64>, (i64, i64))> {
+        let progressions = self.progressions_for(&(span.first_row..span.first_row + span.rows));
         let row_before = |time: i64| {
-            let before = parts.partition_point(|part| part.last_time() < time);
-            match parts.get(before) {
-                Some(part) => part.first_row + part.rows_before(time),
+            let index = progressions.partition_point(|progression| progression.last_time() < time);
+            match progressions.get(index) {
+                Some(progression) => progression.first_row + progression.rows_before(time),
                 None => span.first_row + span.rows,
             }
         };
-        let last = parts.last()?;
+        let last = progressions.last()?;
         let from = row_before(time.0);
         let to = match time.1.checked_add(1) {
             Some(end) => row_before(end),
@@ -245,28 +250,28 @@ impl Intervals {
         if from >= to {
             return Some((from..from, time));
         }
-        let time_of = |row| {
-            let at = parts.partition_point(|part| part.end_row() <= row);
-            Some(parts.get(at)?.time_of(row))
+        let time_at = |row| {
+            let index = progressions.partition_point(|progression| progression.end_row() <= row);
+            Some(progressions.get(index)?.time_at(row))
         };
-        Some((from..to, (time_of(from)?, time_of(to - 1)?)))
+        Some((from..to, (time_at(from)?, time_at(to - 1)?)))
     }
 
     /// Appends the times of rows of one series. Returns `false` if they are not regular.
     pub fn append_times(&self, rows: Range<u64>, out: &mut Vec<i64>) -> bool {
-        let parts = self.of(&rows);
-        for part in parts {
-            let from = rows.start.max(part.first_row);
-            let to = rows.end.min(part.end_row());
+        let progressions = self.progressions_for(&rows);
+        for progression in progressions {
+            let from = rows.start.max(progression.first_row);
+            let to = rows.end.min(progression.end_row());
             // Additions on local values are vectorized; multiplications of 64 bits are not.
-            let (mut next, step) = (part.time_of(from), part.step);
+            let (mut next, step) = (progression.time_at(from), progression.step);
             out.extend((0..(to - from) as usize).map(move |_| {
                 let time = next;
                 next = next.wrapping_add(step);
                 time
             }));
         }
-        !parts.is_empty()
+        !progressions.is_empty()
     }
 }
 
@@ -274,13 +279,13 @@ impl Intervals {
 fn take_series(
     rest: &mut &[u8],
     count: u64,
-    span: Span,
-    list: &mut Vec<Progression>,
+    span: SeriesSpan,
+    progressions: &mut Vec<Progression>,
 ) -> Option<()> {
     let end_row = span.first_row.checked_add(span.rows)?;
     let (mut row, mut time) = (span.first_row, span.min_time);
-    for number in 0..count {
-        if number > 0 {
+    for index in 0..count {
+        if index > 0 {
             time = time.checked_add(take_positive(rest)?)?;
         }
         let rows = take_varint(rest)?;
@@ -289,7 +294,7 @@ fn take_series(
             1 => 0,
             _ => take_positive(rest)?,
         };
-        list.push(Progression {
+        progressions.push(Progression {
             first_row: row,
             rows,
             first_time: time,
@@ -314,7 +319,7 @@ mod tests {
     use proptest::prelude::*;
 
     /// Times from parts of (rows, step, gap to the previous part).
-    fn times_of(parts: &[(usize, i64, i64)], first: i64) -> Vec<i64> {
+    fn build_times(parts: &[(usize, i64, i64)], first: i64) -> Vec<i64> {
         let mut times = vec![first];
         for (rows, step, gap) in parts {
             let last = times.last().copied().unwrap_or(first);
@@ -325,9 +330,9 @@ mod tests {
 
     /// Returns `None` if the times are not regular.
     fn progressions(times: &[i64]) -> Option<Vec<RelativeProgression>> {
-        let mut finder = Finder::default();
-        let (some, rest) = times.split_at(times.len() / 3);
-        finder.push(some);
+        let mut finder = ProgressionFinder::default();
+        let (head, rest) = times.split_at(times.len() / 3);
+        finder.push(head);
         finder.push(rest);
         Some(finder.finish()).filter(|list| !list.is_empty())
     }
@@ -335,19 +340,19 @@ mod tests {
     fn encode(series: &[Vec<i64>]) -> String {
         let mut encoder = IntervalsEncoder::default();
         for times in series {
-            let (some, rest) = times.split_at(times.len() / 2);
-            encoder.push(some);
+            let (head, rest) = times.split_at(times.len() / 2);
+            encoder.push(head);
             encoder.push(rest);
             encoder.end_series();
         }
         encoder.finish().unwrap()
     }
 
-    fn ranges_of(series: &[Vec<i64>]) -> Vec<SeriesRange> {
+    fn series_ranges_for(series: &[Vec<i64>]) -> Vec<SeriesRange> {
         let mut first_row = 0;
-        let range = |(at, times): (usize, &Vec<i64>)| {
+        let range = |(index, times): (usize, &Vec<i64>)| {
             let range = SeriesRange {
-                key: at.to_be_bytes().to_vec(),
+                key: index.to_be_bytes().to_vec(),
                 first_row,
                 rows: times.len() as u64,
                 min_time: times[0],
@@ -359,15 +364,15 @@ mod tests {
         series.iter().enumerate().map(range).collect()
     }
 
-    fn intervals_of(series: &[Vec<i64>]) -> (Intervals, SeriesList) {
-        let ranges = ranges_of(series);
+    fn build_intervals(series: &[Vec<i64>]) -> (Intervals, SeriesList) {
+        let ranges = series_ranges_for(series);
         let list = series_ranges::decode(&series_ranges::encode(&ranges).unwrap()).unwrap();
         let text = encode(series);
         (Intervals::decode(&text, list.spans()).unwrap(), list)
     }
 
     #[test]
-    fn a_gap_begins_another_progression_and_noise_is_none() {
+    fn gap_starts_new_progression_and_noise_is_irregular() {
         let regular = |times: &[i64]| {
             let list = progressions(times)?;
             Some(
@@ -376,61 +381,61 @@ mod tests {
                     .collect::<Vec<_>>(),
             )
         };
-        let every_ten: Vec<i64> = (0..100).map(|at| at * 10).collect();
+        let every_ten: Vec<i64> = (0..100).map(|i| i * 10).collect();
         assert_eq!(regular(&every_ten), Some(vec![(0, 100, 10)]));
         let mut gap = every_ten.clone();
         gap.remove(50);
         assert_eq!(regular(&gap), Some(vec![(0, 50, 10), (20, 49, 10)]));
-        let noise: Vec<i64> = (0..100).map(|at| at * 10 + at % 3).collect();
+        let noise: Vec<i64> = (0..100).map(|i| i * 10 + i % 3).collect();
         assert_eq!(regular(&noise), None);
         assert_eq!(regular(&every_ten[..7]), None);
         // Steps and gaps that exceed 64 bits.
-        let ends = [i64::MIN, -3, -2, -1, 0, 1, 2, i64::MAX];
-        assert_eq!(regular(&ends), None);
-        let far: Vec<i64> = (0..64).map(|at| i64::MIN + at).chain(64..128).collect();
-        assert_eq!(regular(&far), None);
+        let extremes = [i64::MIN, -3, -2, -1, 0, 1, 2, i64::MAX];
+        assert_eq!(regular(&extremes), None);
+        let wide_gap: Vec<i64> = (0..64).map(|i| i64::MIN + i).chain(64..128).collect();
+        assert_eq!(regular(&wide_gap), None);
     }
 
     proptest! {
         #[test]
-        fn rows_and_times_are_those_of_the_series(
+        fn decoded_rows_and_times_match_series(
             shapes in prop::collection::vec(
                 (prop::collection::vec((1..90_usize, 1..20_i64, 1..60_i64), 0..4), -500..500_i64), 1..6,
             ),
             noisy in any::<prop::sample::Index>(),
-            ends in prop::collection::vec(prop_oneof![-600..6_000_i64, Just(i64::MIN), Just(i64::MAX)], 2..20),
+            boundaries in prop::collection::vec(prop_oneof![-600..6_000_i64, Just(i64::MIN), Just(i64::MAX)], 2..20),
         ) {
             let mut series: Vec<Vec<i64>> =
-                shapes.iter().map(|(parts, first)| times_of(parts, *first)).collect();
-            let at = noisy.index(series.len());
+                shapes.iter().map(|(parts, first)| build_times(parts, *first)).collect();
+            let noisy_index = noisy.index(series.len());
             let mut sum = 0;
-            for (row, time) in series[at].iter_mut().enumerate() {
+            for (row, time) in series[noisy_index].iter_mut().enumerate() {
                 sum += row as i64 % 3;
                 *time += sum;
             }
-            let (intervals, list) = intervals_of(&series);
-            for (at, times) in series.iter().enumerate() {
-                let span = list.span(at);
+            let (intervals, list) = build_intervals(&series);
+            for (index, times) in series.iter().enumerate() {
+                let span = list.span(index);
                 let rows = span.first_row..span.first_row + span.rows;
-                let mut read = Vec::new();
-                let is_regular = intervals.append_times(rows.clone(), &mut read);
+                let mut decoded = Vec::new();
+                let is_regular = intervals.append_times(rows.clone(), &mut decoded);
                 prop_assert_eq!(is_regular, progressions(times).is_some());
                 if is_regular {
-                    prop_assert_eq!(&read, times);
+                    prop_assert_eq!(&decoded, times);
                 }
-                for pair in ends.windows(2) {
+                for pair in boundaries.windows(2) {
                     let time = (pair[0].min(pair[1]), pair[0].max(pair[1]));
-                    let from = times.partition_point(|at| *at < time.0);
-                    let to = times.partition_point(|at| *at <= time.1);
-                    let found = intervals.rows_in(&span, time);
-                    prop_assert_eq!(found.is_some(), is_regular);
-                    let Some((found, bounds)) = found else { continue };
-                    prop_assert_eq!(found.end - found.start, (to - from) as u64);
+                    let from = times.partition_point(|row_time| *row_time < time.0);
+                    let to = times.partition_point(|row_time| *row_time <= time.1);
+                    let selection = intervals.rows_in(&span, time);
+                    prop_assert_eq!(selection.is_some(), is_regular);
+                    let Some((selected_rows, bounds)) = selection else { continue };
+                    prop_assert_eq!(selected_rows.end - selected_rows.start, (to - from) as u64);
                     if from < to {
-                        prop_assert_eq!(found.start - rows.start, from as u64);
+                        prop_assert_eq!(selected_rows.start - rows.start, from as u64);
                         prop_assert_eq!(bounds, (times[from], times[to - 1]));
                         let mut part = Vec::new();
-                        prop_assert!(intervals.append_times(found, &mut part));
+                        prop_assert!(intervals.append_times(selected_rows, &mut part));
                         prop_assert_eq!(part.as_slice(), &times[from..to]);
                     }
                 }
@@ -438,11 +443,11 @@ mod tests {
         }
 
         #[test]
-        fn damaged_text_gives_none_or_something_but_no_panic(
+        fn decode_never_panics_on_corrupt_text(
             bytes in prop::collection::vec(prop_oneof![0..4_u8, any::<u8>()], 0..60),
         ) {
             let packed = zstd::encode_all(bytes.as_slice(), 1).unwrap();
-            let (_, list) = intervals_of(&[(0..20).collect(), vec![i64::MIN, i64::MAX]]);
+            let (_, list) = build_intervals(&[(0..20).collect(), vec![i64::MIN, i64::MAX]]);
             if let Some(intervals) = Intervals::decode(&STANDARD.encode(packed), list.spans()) {
                 let _ = intervals.rows_in(&list.span(0), (5, 9));
                 let _ = intervals.append_times(0..20, &mut Vec::new());

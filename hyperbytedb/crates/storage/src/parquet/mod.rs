@@ -10,22 +10,21 @@
 //! library writes the pages of all other columns.
 
 pub mod access;
-pub mod chunk;
-pub mod chunks;
-pub mod column;
-mod damaged_files;
+pub mod chunk_reader;
+mod corrupt_files;
 pub mod delta;
-pub mod dictionaries;
+pub mod dictionary_cache;
 pub mod encoding;
 pub mod footer;
-pub mod group;
 pub mod hybrid;
 pub mod intervals;
 pub mod layout;
-pub mod numbers;
-pub mod page;
+pub mod numeric_reader;
+pub mod numeric_writer;
+pub mod packed_numbers;
 pub mod page_cache;
-pub mod pages;
+pub mod page_reader;
+pub mod page_writer;
 pub mod presence;
 pub mod read;
 pub mod row_group;
@@ -34,6 +33,7 @@ pub mod spill;
 pub mod tags;
 #[cfg(test)]
 mod tests;
+pub mod write_buffer;
 pub mod writer;
 
 /// The number of rows in a row group. Row groups are large because each has its own dictionaries.

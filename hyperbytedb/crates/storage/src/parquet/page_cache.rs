@@ -8,11 +8,11 @@ use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
 use super::PAGE_ROWS;
-use super::numbers::Numbers;
+use super::packed_numbers::PackedNumbers;
 
-/// Identifies a cache entry. `file` comes from [`super::dictionaries::Dictionaries::number`].
+/// Identifies a cache entry. `file` comes from [`super::dictionaries::DictionaryCache::allocate_file_id`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Key {
+pub enum PageCacheKey {
     /// The page at an offset.
     Page { file: u64, offset: i64 },
     /// Single rows of a column, by a 128-bit digest of their numbers.
@@ -28,14 +28,14 @@ const ENTRY_BYTES: u64 = 112;
 
 /// Keeps pages that are used repeatedly; a scan that exceeds the cache does not evict them.
 pub struct PageCache {
-    pages: Cache<Key, Arc<Numbers>, Bytes, RandomState>,
+    pages: Cache<PageCacheKey, Arc<PackedNumbers>, ByteWeighter, RandomState>,
 }
 
 #[derive(Clone)]
-struct Bytes;
+struct ByteWeighter;
 
-impl Weighter<Key, Arc<Numbers>> for Bytes {
-    fn weight(&self, _key: &Key, page: &Arc<Numbers>) -> u64 {
+impl Weighter<PageCacheKey, Arc<PackedNumbers>> for ByteWeighter {
+    fn weight(&self, _key: &PageCacheKey, page: &Arc<PackedNumbers>) -> u64 {
         page.bytes() as u64 + ENTRY_BYTES
     }
 }
@@ -52,33 +52,33 @@ pub struct PageCacheStatus {
 impl PageCache {
     /// Creates a cache of the given size in bytes; 0 disables it.
     #[must_use]
-    pub fn new(bytes_max: usize) -> Self {
-        let (pages, hasher) = (bytes_max / PAGE_ROWS, RandomState::default());
+    pub fn new(max_bytes: usize) -> Self {
+        let (pages, hasher) = (max_bytes / PAGE_ROWS, RandomState::default());
         let lifecycle = DefaultLifecycle::default();
         Self {
-            pages: Cache::with(pages, bytes_max as u64, Bytes, hasher, lifecycle),
+            pages: Cache::with(pages, max_bytes as u64, ByteWeighter, hasher, lifecycle),
         }
     }
 
     /// Returns true if decoding whole pages is worthwhile. Without a cache, readers only decode what they need.
     #[must_use]
-    pub fn has_room(&self) -> bool {
+    pub fn is_enabled(&self) -> bool {
         self.pages.capacity() > 0
     }
 
     #[must_use]
-    pub fn get(&self, key: Key) -> Option<Arc<Numbers>> {
+    pub fn get(&self, key: PageCacheKey) -> Option<Arc<PackedNumbers>> {
         self.pages.get(&key)
     }
 
     #[must_use]
-    pub fn has(&self, key: Key) -> bool {
+    pub fn contains(&self, key: PageCacheKey) -> bool {
         self.pages.contains_key(&key)
     }
 
-    pub fn keep(&self, key: Key, values: &[i64]) {
-        if self.has_room() {
-            self.pages.insert(key, Arc::new(Numbers::new(values)));
+    pub fn insert(&self, key: PageCacheKey, values: &[i64]) {
+        if self.is_enabled() {
+            self.pages.insert(key, Arc::new(PackedNumbers::new(values)));
         }
     }
 
@@ -97,30 +97,35 @@ impl PageCache {
 mod tests {
     use super::*;
 
-    fn page_at(file: u64, offset: i64) -> Key {
-        Key::Page { file, offset }
+    fn page_at(file: u64, offset: i64) -> PageCacheKey {
+        PageCacheKey::Page { file, offset }
     }
 
     #[test]
-    fn pages_used_again_outlast_a_scan_of_many() {
+    fn reused_pages_survive_large_scan() {
         let cache = PageCache::new(1 << 20);
         let page = vec![7; PAGE_ROWS];
-        for at in 0..10 {
-            cache.keep(page_at(1, at), &page);
-            assert!(cache.get(page_at(1, at)).is_some());
+        for offset in 0..10 {
+            cache.insert(page_at(1, offset), &page);
+            assert!(cache.get(page_at(1, offset)).is_some());
         }
-        for at in 0..1_000 {
-            cache.keep(page_at(2, at), &page);
+        for offset in 0..1_000 {
+            cache.insert(page_at(2, offset), &page);
         }
         let status = cache.status();
         assert!(status.bytes <= 1 << 20, "{status:?}");
-        assert_eq!((0..10).filter(|at| cache.has(page_at(1, *at))).count(), 10);
+        assert_eq!(
+            (0..10)
+                .filter(|offset| cache.contains(page_at(1, *offset)))
+                .count(),
+            10
+        );
     }
 
     #[test]
-    fn without_room_nothing_is_kept() {
+    fn zero_size_cache_stores_nothing() {
         let cache = PageCache::new(0);
-        cache.keep(page_at(1, 1), &[1, 2, 3]);
-        assert!(!cache.has(page_at(1, 1)));
+        cache.insert(page_at(1, 1), &[1, 2, 3]);
+        assert!(!cache.contains(page_at(1, 1)));
     }
 }

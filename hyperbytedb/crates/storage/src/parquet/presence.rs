@@ -9,11 +9,11 @@ use arrow_array::Array;
 use crate::rows::{ColumnId, Rows};
 
 /// The maximum number of time spans recorded for rows, or for one column; further ones are joined.
-const SPANS_MAX: usize = 32;
+const MAX_SPANS: usize = 32;
 
 /// Records partitions as rows arrive.
 #[derive(Debug)]
-pub struct Presence {
+pub struct PartitionPresence {
     partition_ns: i64,
     /// Partitions with rows.
     partitions: BTreeSet<i64>,
@@ -21,7 +21,7 @@ pub struct Presence {
     columns: BTreeMap<ColumnId, BTreeSet<i64>>,
 }
 
-impl Presence {
+impl PartitionPresence {
     #[must_use]
     pub fn new(partition_ns: i64) -> Self {
         Self {
@@ -33,24 +33,24 @@ impl Presence {
 
     /// Adds rows.
     pub fn push(&mut self, rows: &Rows) {
-        let of_row: Vec<i64> = rows
+        let row_partitions: Vec<i64> = rows
             .times
             .iter()
             .map(|time| time.div_euclid(self.partition_ns))
             .collect();
-        let mut all = of_row.clone();
-        all.dedup();
-        self.partitions.extend(&all);
+        let mut partitions = row_partitions.clone();
+        partitions.dedup();
+        self.partitions.extend(&partitions);
         for column in &rows.columns {
-            let own = self.columns.entry(column.id).or_default();
+            let column_partitions = self.columns.entry(column.id).or_default();
             if column.values.null_count() == 0 {
-                own.extend(&all);
+                column_partitions.extend(&partitions);
                 continue;
             }
             let mut last = None;
-            for (row, partition) in of_row.iter().enumerate() {
+            for (row, partition) in row_partitions.iter().enumerate() {
                 if last != Some(*partition) && column.values.is_valid(row) {
-                    own.insert(*partition);
+                    column_partitions.insert(*partition);
                     last = Some(*partition);
                 }
             }
@@ -58,10 +58,15 @@ impl Presence {
     }
 
     /// The time spans with values, of columns without values in some partitions that have rows.
-    pub fn spans(&self) -> BTreeMap<ColumnId, Vec<(i64, i64)>> {
-        let lacks = |own: &&BTreeSet<i64>| own.len() < self.partitions.len();
-        let lacking = self.columns.iter().filter(|(_, own)| lacks(own));
-        lacking.map(|(id, own)| (*id, self.spans_of(own))).collect()
+    pub fn column_spans(&self) -> BTreeMap<ColumnId, Vec<(i64, i64)>> {
+        let has_gaps = |partitions: &&BTreeSet<i64>| partitions.len() < self.partitions.len();
+        let sparse_columns = self
+            .columns
+            .iter()
+            .filter(|(_, partitions)| has_gaps(partitions));
+        sparse_columns
+            .map(|(id, partitions)| (*id, self.spans_for(partitions)))
+            .collect()
     }
 
     /// The time spans of consecutive partitions with rows; empty if there are no gaps between them.
@@ -75,8 +80,8 @@ impl Presence {
         }
         // If there are too many spans, only the widest gaps are kept.
         let mut gaps: Vec<usize> = (1..runs.len()).collect();
-        gaps.sort_by_key(|at| Reverse(runs[*at].0.saturating_sub(runs[*at - 1].1)));
-        gaps.truncate(SPANS_MAX - 1);
+        gaps.sort_by_key(|index| Reverse(runs[*index].0.saturating_sub(runs[*index - 1].1)));
+        gaps.truncate(MAX_SPANS - 1);
         gaps.sort_unstable();
         if gaps.is_empty() {
             return Vec::new();
@@ -97,21 +102,21 @@ impl Presence {
         self.start(partition).saturating_add(self.partition_ns - 1)
     }
 
-    fn spans_of(&self, own: &BTreeSet<i64>) -> Vec<(i64, i64)> {
+    fn spans_for(&self, column_partitions: &BTreeSet<i64>) -> Vec<(i64, i64)> {
         let mut spans: Vec<(i64, i64)> = Vec::new();
-        let mut goes_on = false;
+        let mut is_contiguous = false;
         for partition in &self.partitions {
-            if !own.contains(partition) {
-                goes_on = false;
+            if !column_partitions.contains(partition) {
+                is_contiguous = false;
                 continue;
             }
             let (start, end) = (self.start(*partition), self.end(*partition));
-            let joins = goes_on || spans.len() == SPANS_MAX;
+            let extends_last = is_contiguous || spans.len() == MAX_SPANS;
             match spans.last_mut() {
-                Some(last) if joins => last.1 = end,
+                Some(last) if extends_last => last.1 = end,
                 _ => spans.push((start, end)),
             }
-            goes_on = true;
+            is_contiguous = true;
         }
         spans
     }
@@ -126,8 +131,8 @@ mod tests {
     use std::sync::Arc;
 
     fn rows(points: &[(i64, Option<i64>)]) -> Rows {
-        let values: ArrayRef = Arc::new(points.iter().map(|own| own.1).collect::<Int64Array>());
-        let all: ArrayRef = Arc::new(Int64Array::from(vec![1; points.len()]));
+        let values: ArrayRef = Arc::new(points.iter().map(|point| point.1).collect::<Int64Array>());
+        let dense: ArrayRef = Arc::new(Int64Array::from(vec![1; points.len()]));
         let column = |(id, values): (u32, &ArrayRef)| Column {
             id,
             values: values.clone(),
@@ -135,18 +140,18 @@ mod tests {
         };
         Rows {
             series: vec![0; points.len()],
-            times: points.iter().map(|own| own.0).collect(),
-            versions: Versions::One(Version::ZERO),
-            columns: (0..).zip([&values, &all]).map(column).collect(),
+            times: points.iter().map(|point| point.0).collect(),
+            versions: Versions::Uniform(Version::ZERO),
+            columns: (0..).zip([&values, &dense]).map(column).collect(),
         }
     }
 
     #[test]
-    fn a_column_is_told_where_it_has_values() {
-        let mut presence = Presence::new(10);
+    fn column_spans_cover_only_partitions_with_values() {
+        let mut presence = PartitionPresence::new(10);
         presence.push(&rows(&[(1, Some(1)), (11, None), (35, Some(2))]));
         presence.push(&rows(&[(12, None), (41, None), (42, Some(3)), (95, None)]));
-        let spans = presence.spans();
+        let spans = presence.column_spans();
         assert_eq!(
             spans.into_iter().collect::<Vec<_>>(),
             [(0, vec![(0, 9), (30, 49)])]
@@ -154,30 +159,33 @@ mod tests {
     }
 
     #[test]
-    fn partitions_without_rows_are_left_out() {
+    fn row_spans_skip_empty_partitions() {
         let spans = |partitions: &[i64]| {
-            let mut presence = Presence::new(10);
-            let points: Vec<_> = partitions.iter().map(|at| (at * 10, Some(1))).collect();
+            let mut presence = PartitionPresence::new(10);
+            let points: Vec<_> = partitions
+                .iter()
+                .map(|partition| (partition * 10, Some(1)))
+                .collect();
             presence.push(&rows(&points));
             presence.row_spans()
         };
         assert!(spans(&[3, 4, 5]).is_empty());
         assert_eq!(spans(&[0, 1, 7]), [(0, 19), (70, 79)]);
-        let monthly: Vec<i64> = (0..100).map(|at| at * 30 + at / 50 * 1_000).collect();
+        let monthly: Vec<i64> = (0..100).map(|i| i * 30 + i / 50 * 1_000).collect();
         let monthly = spans(&monthly);
-        assert_eq!(monthly.len(), SPANS_MAX);
-        let has = |time: i64| monthly.iter().any(|own| own.0 <= time && time <= own.1);
-        assert!(has(49 * 300) && has(50 * 300 + 10_000) && !has(50 * 300));
+        assert_eq!(monthly.len(), MAX_SPANS);
+        let covers = |time: i64| monthly.iter().any(|span| span.0 <= time && time <= span.1);
+        assert!(covers(49 * 300) && covers(50 * 300 + 10_000) && !covers(50 * 300));
     }
 
     #[test]
-    fn many_spans_become_few_and_lose_nothing() {
-        let mut presence = Presence::new(10);
+    fn excess_spans_are_joined_without_losing_coverage() {
+        let mut presence = PartitionPresence::new(10);
         let points: Vec<_> = (0..200)
-            .map(|at| (at * 10, (at % 2 == 0).then_some(1)))
+            .map(|i| (i * 10, (i % 2 == 0).then_some(1)))
             .collect();
         presence.push(&rows(&points));
-        let spans = &presence.spans()[&0];
-        assert_eq!((spans.len(), spans[SPANS_MAX - 1].1), (SPANS_MAX, 1989));
+        let spans = &presence.column_spans()[&0];
+        assert_eq!((spans.len(), spans[MAX_SPANS - 1].1), (MAX_SPANS, 1989));
     }
 }

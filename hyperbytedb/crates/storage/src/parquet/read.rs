@@ -11,11 +11,11 @@ use arrow_select::concat::concat;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReaderBuilder, RowSelection, RowSelector};
 
-use super::chunks::Chunks;
-use super::column;
-use super::footer::{Footer, damaged, unreadable};
-use super::page::{PageError, Scratch};
-use super::series_ranges::Span;
+use super::chunk_reader::FileChunkReader;
+use super::footer::{Footer, corruption_error, read_error};
+use super::numeric_reader;
+use super::page_reader::{PageBuffers, PageError};
+use super::series_ranges::SeriesSpan;
 use crate::catalog::file::{FileEntry, VERSION_COLUMN, value_version_column};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
@@ -25,17 +25,17 @@ use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
 
 /// The maximum number of rows for which memory is reserved before they are read.
-const ROWS_RESERVED_MAX: u64 = 1 << 20;
+const MAX_RESERVED_ROWS: u64 = 1 << 20;
 
 /// The purpose of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reading {
+pub enum ReadMode {
     /// For a query that does not merge rows. All rows get the file's highest version.
-    Values,
+    ValuesOnly,
     /// For a query that merges rows: with their versions.
-    Versions,
+    WithVersions,
     /// For background work: with versions, bypassing the page cache.
-    Once,
+    Uncached,
 }
 
 /// Rows of one series to read.
@@ -53,27 +53,27 @@ pub fn select_rows(
     footer: &Footer,
     time: (i64, i64),
     index: &SeriesIndex,
-    wanted: Option<&SeriesSet>,
+    selection: Option<&SeriesSet>,
 ) -> Vec<RowRange> {
-    let mut chosen = Vec::new();
-    footer.visit_ranges(index, wanted, &mut |span, series| {
-        select_of_series(footer, (span, series), time, &mut chosen);
+    let mut ranges = Vec::new();
+    footer.visit_ranges(index, selection, &mut |span, series| {
+        select_series_rows(footer, (span, series), time, &mut ranges);
     });
-    chosen
+    ranges
 }
 
 /// Adds the rows of one series whose times may be in the range (both ends included).
-pub fn select_of_series(
+pub fn select_series_rows(
     footer: &Footer,
-    (span, series): (Span, SeriesId),
+    (span, series): (SeriesSpan, SeriesId),
     time: (i64, i64),
-    chosen: &mut Vec<RowRange>,
+    ranges: &mut Vec<RowRange>,
 ) {
     if span.max_time < time.0 || span.min_time > time.1 {
         return;
     }
     if span.min_time >= time.0 && span.max_time <= time.1 {
-        chosen.push(RowRange {
+        ranges.push(RowRange {
             series,
             first_row: span.first_row,
             rows: span.rows,
@@ -81,7 +81,7 @@ pub fn select_of_series(
         });
     } else if let Some((rows, times)) = footer.intervals.rows_in(&span, time) {
         if !rows.is_empty() {
-            chosen.push(RowRange {
+            ranges.push(RowRange {
                 series,
                 first_row: rows.start,
                 rows: rows.end - rows.start,
@@ -89,27 +89,27 @@ pub fn select_of_series(
             });
         }
     } else {
-        push_pages(footer, span, series, time, chosen);
+        push_pages(footer, span, series, time, ranges);
     }
 }
 
 /// Skips the pages of a series whose times are outside of the range.
 fn push_pages(
     footer: &Footer,
-    span: Span,
+    span: SeriesSpan,
     series: SeriesId,
     time: (i64, i64),
-    chosen: &mut Vec<RowRange>,
+    ranges: &mut Vec<RowRange>,
 ) {
-    let before = chosen.len();
-    for (page, rows) in footer.pages_of(span) {
+    let previous_len = ranges.len();
+    for (page, rows) in footer.pages_in_span(span) {
         if page.max_time < time.0 || page.min_time > time.1 {
             continue;
         }
         let first_row = page.first_row.max(span.first_row);
-        match chosen.last_mut() {
-            Some(last) if chosen_ends_at(last, series, first_row) => last.rows += rows,
-            _ => chosen.push(RowRange {
+        match ranges.last_mut() {
+            Some(last) if range_ends_at(last, series, first_row) => last.rows += rows,
+            _ => ranges.push(RowRange {
                 series,
                 first_row,
                 rows,
@@ -117,8 +117,8 @@ fn push_pages(
             }),
         }
     }
-    if footer.pages.is_empty() && chosen.len() == before {
-        chosen.push(RowRange {
+    if footer.pages.is_empty() && ranges.len() == previous_len {
+        ranges.push(RowRange {
             series,
             first_row: span.first_row,
             rows: span.rows,
@@ -127,7 +127,7 @@ fn push_pages(
     }
 }
 
-fn chosen_ends_at(last: &RowRange, series: SeriesId, row: u64) -> bool {
+fn range_ends_at(last: &RowRange, series: SeriesId, row: u64) -> bool {
     last.series == series && last.first_row + last.rows == row
 }
 
@@ -140,20 +140,20 @@ pub fn read_rows(
     entry: &FileEntry,
     footer: &Footer,
     columns: &[(ColumnId, String)],
-    (chosen, time): (&[RowRange], (i64, i64)),
-    reading: Reading,
+    (ranges, time): (&[RowRange], (i64, i64)),
+    mode: ReadMode,
 ) -> Result<Rows> {
-    let mut scratch = Scratch::take();
+    let mut scratch = PageBuffers::acquire();
     let mut reader = FileReader {
         path,
         file,
         footer,
         scratch: &mut scratch,
-        again: reading != Reading::Once,
-        with_versions: reading != Reading::Values && entry.has_versions,
+        use_cache: mode != ReadMode::Uncached,
+        with_versions: mode != ReadMode::ValuesOnly && entry.has_versions,
     };
-    let rows = reader.rows(entry, columns, chosen, time);
-    scratch.give_back();
+    let rows = reader.rows(entry, columns, ranges, time);
+    scratch.release();
     rows
 }
 
@@ -162,9 +162,9 @@ struct FileReader<'a> {
     path: &'a Path,
     file: Arc<dyn ReadAt>,
     footer: &'a Footer,
-    scratch: &'a mut Scratch,
+    scratch: &'a mut PageBuffers,
     /// Whether the same rows are likely to be read again soon.
-    again: bool,
+    use_cache: bool,
     with_versions: bool,
 }
 
@@ -172,32 +172,38 @@ impl FileReader<'_> {
     fn rows(
         &mut self,
         entry: &FileEntry,
-        wanted: &[(ColumnId, String)],
-        chosen: &[RowRange],
+        projection: &[(ColumnId, String)],
+        ranges: &[RowRange],
         time: (i64, i64),
     ) -> Result<Rows> {
-        let (chosen, times) = self.narrowed(chosen, time)?;
+        let (ranges, times) = self.narrow_to_time_range(ranges, time)?;
         let mut series = Vec::with_capacity(times.len());
-        for chosen in &chosen {
-            series.extend(std::iter::repeat_n(chosen.series, chosen.rows as usize));
+        for range in &ranges {
+            series.extend(std::iter::repeat_n(range.series, range.rows as usize));
         }
-        let mut names: Vec<String> = wanted.iter().map(|(_, name)| name.clone()).collect();
+        let mut names: Vec<String> = projection.iter().map(|(_, name)| name.clone()).collect();
         if self.with_versions {
             names.push(VERSION_COLUMN.to_string());
-            names.extend(wanted.iter().map(|(_, name)| value_version_column(name)));
+            names.extend(
+                projection
+                    .iter()
+                    .map(|(_, name)| value_version_column(name)),
+            );
         }
-        let arrays = self.arrays(&names, &chosen)?;
-        let (values, versions) = arrays.split_at(wanted.len());
-        let read_versions = |index: usize| versions.get(index)?.as_ref().and_then(versions_of);
-        let mut columns = Vec::with_capacity(wanted.len());
-        for (index, ((id, _), values)) in wanted.iter().zip(values).enumerate() {
+        let arrays = self.read_columns(&names, &ranges)?;
+        let (values, versions) = arrays.split_at(projection.len());
+        let read_versions =
+            |index: usize| versions.get(index)?.as_ref().and_then(versions_from_array);
+        let mut columns = Vec::with_capacity(projection.len());
+        for (index, ((id, _), values)) in projection.iter().zip(values).enumerate() {
             columns.extend(values.clone().map(|values| Column {
                 id: *id,
                 values,
                 value_versions: read_versions(1 + index),
             }));
         }
-        let versions = read_versions(0).map_or(Versions::One(entry.max_version), Versions::Each);
+        let versions =
+            read_versions(0).map_or(Versions::Uniform(entry.max_version), Versions::PerRow);
         columns.sort_by_key(|column| column.id);
         Ok(Rows {
             series,
@@ -208,34 +214,35 @@ impl FileReader<'_> {
     }
 
     /// The selected rows that are in the time range, and their times.
-    fn narrowed(
+    fn narrow_to_time_range(
         &mut self,
-        chosen: &[RowRange],
+        ranges: &[RowRange],
         time: (i64, i64),
     ) -> Result<(Vec<RowRange>, Vec<i64>)> {
-        let is_unknown = |chosen: &&RowRange| !self.is_known(chosen);
-        let unknown: Vec<RowRange> = chosen.iter().filter(is_unknown).copied().collect();
-        let read = self.read_times(&unknown)?;
-        let mut unknown = read.as_ref().map_or(&[][..], |read| read.values());
-        let mut narrowed = Vec::with_capacity(chosen.len());
-        let rows: u64 = chosen.iter().map(|chosen| chosen.rows).sum();
-        let mut times = Vec::with_capacity(rows.min(ROWS_RESERVED_MAX) as usize);
-        for chosen in chosen {
+        let needs_time_column = |range: &&RowRange| !self.has_footer_times(range);
+        let irregular_ranges: Vec<RowRange> =
+            ranges.iter().filter(needs_time_column).copied().collect();
+        let time_array = self.read_times(&irregular_ranges)?;
+        let mut stored_times = time_array.as_ref().map_or(&[][..], |array| array.values());
+        let mut narrowed = Vec::with_capacity(ranges.len());
+        let rows: u64 = ranges.iter().map(|range| range.rows).sum();
+        let mut times = Vec::with_capacity(rows.min(MAX_RESERVED_ROWS) as usize);
+        for range in ranges {
             let start = times.len();
-            if !self.append_known(chosen, &mut times) {
-                let (own, others) = unknown.split_at(chosen.rows as usize);
-                times.extend_from_slice(own);
-                unknown = others;
+            if !self.append_footer_times(range, &mut times) {
+                let (range_times, rest) = stored_times.split_at(range.rows as usize);
+                times.extend_from_slice(range_times);
+                stored_times = rest;
             }
             // The rows belong to one series, so their times are ascending.
-            let from = times[start..].partition_point(|at| *at < time.0);
-            let to = times[start..].partition_point(|at| *at <= time.1);
+            let from = times[start..].partition_point(|row_time| *row_time < time.0);
+            let to = times[start..].partition_point(|row_time| *row_time <= time.1);
             times.truncate(start + to);
             times.drain(start..start + from);
             if from < to {
                 narrowed.push(RowRange {
-                    series: chosen.series,
-                    first_row: chosen.first_row + from as u64,
+                    series: range.series,
+                    first_row: range.first_row + from as u64,
                     rows: (to - from) as u64,
                     times: None,
                 });
@@ -245,85 +252,95 @@ impl FileReader<'_> {
     }
 
     /// Returns true if the footer contains the times of the rows.
-    fn is_known(&self, chosen: &RowRange) -> bool {
-        single_time(chosen).is_some() || self.footer.intervals.know(chosen.first_row)
+    fn has_footer_times(&self, range: &RowRange) -> bool {
+        single_time(range).is_some() || self.footer.intervals.is_regular(range.first_row)
     }
 
     /// Appends the times of the rows if the footer contains them.
-    fn append_known(&self, chosen: &RowRange, times: &mut Vec<i64>) -> bool {
-        if let Some(time) = single_time(chosen) {
+    fn append_footer_times(&self, range: &RowRange, times: &mut Vec<i64>) -> bool {
+        if let Some(time) = single_time(range) {
             times.push(time);
             return true;
         }
-        let rows = chosen.first_row..chosen.first_row + chosen.rows;
+        let rows = range.first_row..range.first_row + range.rows;
         self.footer.intervals.append_times(rows, times)
     }
 
     /// Reads the times of the rows from the column; `None` if there are no rows.
-    fn read_times(&mut self, chosen: &[RowRange]) -> Result<Option<TimestampNanosecondArray>> {
-        let expected: u64 = chosen.iter().map(|chosen| chosen.rows).sum();
+    fn read_times(&mut self, ranges: &[RowRange]) -> Result<Option<TimestampNanosecondArray>> {
+        let expected: u64 = ranges.iter().map(|range| range.rows).sum();
         if expected == 0 {
             return Ok(None);
         }
-        let Some(array) = self.arrays(&["time".to_string()], chosen)?.pop().flatten() else {
-            return Err(damaged(self.path, "time column is missing"));
+        let Some(array) = self
+            .read_columns(&["time".to_string()], ranges)?
+            .pop()
+            .flatten()
+        else {
+            return Err(corruption_error(self.path, "time column is missing"));
         };
         let times = array
             .as_primitive_opt::<TimestampNanosecondType>()
-            .ok_or_else(|| damaged(self.path, "time column does not have a timestamp type"))?;
+            .ok_or_else(|| {
+                corruption_error(self.path, "time column does not have a timestamp type")
+            })?;
         if times.len() as u64 != expected {
             let message = "row count is lower than the series list declares";
-            return Err(damaged(self.path, message));
+            return Err(corruption_error(self.path, message));
         }
         Ok(Some(times.clone()))
     }
 
     /// The selected rows of the columns; `None` for columns that the file lacks.
-    fn arrays(&mut self, names: &[String], chosen: &[RowRange]) -> Result<Vec<Option<ArrayRef>>> {
-        let mut rows: Vec<Range<u64>> = Vec::with_capacity(chosen.len());
-        for chosen in chosen {
-            let end = chosen.first_row + chosen.rows;
+    fn read_columns(
+        &mut self,
+        names: &[String],
+        ranges: &[RowRange],
+    ) -> Result<Vec<Option<ArrayRef>>> {
+        let mut rows: Vec<Range<u64>> = Vec::with_capacity(ranges.len());
+        for range in ranges {
+            let end = range.first_row + range.rows;
             match rows.last_mut() {
-                Some(last) if last.end == chosen.first_row => last.end = end,
-                _ => rows.push(chosen.first_row..end),
+                Some(last) if last.end == range.first_row => last.end = end,
+                _ => rows.push(range.first_row..end),
             }
         }
         if rows.is_empty() {
             return Ok(vec![None; names.len()]);
         }
         let mut arrays = Vec::with_capacity(names.len());
-        let mut others = Vec::new();
-        for (at, name) in names.iter().enumerate() {
+        let mut fallback_columns = Vec::new();
+        for (position, name) in names.iter().enumerate() {
             arrays.push(None);
             let Some(leaf) = self.footer.leaf(name) else {
                 continue;
             };
-            let read = column::read(
+            let result = numeric_reader::read(
                 self.file.as_ref(),
                 self.footer,
                 leaf,
                 &rows,
-                self.again,
+                self.use_cache,
                 self.scratch,
             );
-            let read = read.map_err(|error| match error {
-                PageError::Io(error) => unreadable(self.path, &error),
-                PageError::Damaged(_) => damaged(self.path, error),
+            let result = result.map_err(|error| match error {
+                PageError::Io(error) => read_error(self.path, &error),
+                PageError::Corrupt(_) => corruption_error(self.path, error),
             });
-            match read? {
-                Some(array) => arrays[at] = Some(array),
-                None => others.push((at, leaf)),
+            match result? {
+                Some(array) => arrays[position] = Some(array),
+                None => fallback_columns.push((position, leaf)),
             }
         }
-        if !others.is_empty() {
+        if !fallback_columns.is_empty() {
             // The batches have their columns in the order of the file.
-            others.sort_unstable_by_key(|(_, leaf)| *leaf);
-            let leaves = others.iter().map(|(_, leaf)| *leaf).collect();
-            let batches = self.batches(leaves, &rows)?;
-            for (index, same) in others.chunk_by(|a, b| a.1 == b.1).enumerate() {
+            fallback_columns.sort_unstable_by_key(|(_, leaf)| *leaf);
+            let leaves = fallback_columns.iter().map(|(_, leaf)| *leaf).collect();
+            let batches = self.read_batches(leaves, &rows)?;
+            for (index, duplicates) in fallback_columns.chunk_by(|a, b| a.1 == b.1).enumerate() {
                 let array = concat_column(self.path, &batches, index)?;
-                for (at, _) in same {
-                    arrays[*at].clone_from(&array);
+                for (position, _) in duplicates {
+                    arrays[*position].clone_from(&array);
                 }
             }
         }
@@ -331,45 +348,45 @@ impl FileReader<'_> {
     }
 
     /// Reads columns with the Parquet library.
-    fn batches(&self, leaves: Vec<usize>, rows: &[Range<u64>]) -> Result<Vec<RecordBatch>> {
-        let file = Chunks::new(self.file.clone())
+    fn read_batches(&self, leaves: Vec<usize>, rows: &[Range<u64>]) -> Result<Vec<RecordBatch>> {
+        let file = FileChunkReader::new(self.file.clone())
             .map_err(|error| StorageError::io("cannot read", self.path, error))?;
-        let failures = file.failures().clone();
+        let read_error = file.read_error().clone();
         let builder =
             ParquetRecordBatchReaderBuilder::new_with_metadata(file, self.footer.metadata.clone());
         let projection = ProjectionMask::leaves(builder.parquet_schema(), leaves);
         let count: u64 = rows.iter().map(|rows| rows.end - rows.start).sum();
         let reader = builder
             .with_projection(projection)
-            .with_row_selection(selected(rows))
+            .with_row_selection(row_selection(rows))
             .with_batch_size(
                 usize::try_from(count)
                     .unwrap_or(usize::MAX)
                     .clamp(1, 65_536),
             )
             .build()
-            .map_err(|error| failures.explain(self.path, error))?;
+            .map_err(|error| read_error.to_storage_error(self.path, error))?;
         reader
             .collect::<std::result::Result<Vec<_>, _>>()
-            .map_err(|error| failures.explain(self.path, error))
+            .map_err(|error| read_error.to_storage_error(self.path, error))
     }
 }
 
 /// The time of a single row, if the row is known to be in the time range of the query.
-fn single_time(chosen: &RowRange) -> Option<i64> {
-    let (first, last) = chosen.times?;
-    (chosen.rows == 1 && first == last).then_some(first)
+fn single_time(range: &RowRange) -> Option<i64> {
+    let (first, last) = range.times?;
+    (range.rows == 1 && first == last).then_some(first)
 }
 
-fn selected(rows: &[Range<u64>]) -> RowSelection {
+fn row_selection(rows: &[Range<u64>]) -> RowSelection {
     let mut selectors = Vec::with_capacity(rows.len() * 2);
-    let mut at = 0;
+    let mut position = 0;
     for rows in rows {
-        if rows.start > at {
-            selectors.push(RowSelector::skip((rows.start - at) as usize));
+        if rows.start > position {
+            selectors.push(RowSelector::skip((rows.start - position) as usize));
         }
         selectors.push(RowSelector::select((rows.end - rows.start) as usize));
-        at = rows.end;
+        position = rows.end;
     }
     RowSelection::from(selectors)
 }
@@ -384,11 +401,11 @@ fn concat_column(path: &Path, batches: &[RecordBatch], index: usize) -> Result<O
         [] => Ok(None),
         parts => concat(parts)
             .map(Some)
-            .map_err(|error| damaged(path, error)),
+            .map_err(|error| corruption_error(path, error)),
     }
 }
 
-fn versions_of(array: &ArrayRef) -> Option<Vec<Version>> {
+fn versions_from_array(array: &ArrayRef) -> Option<Vec<Version>> {
     let array = array.as_primitive_opt::<UInt64Type>()?;
     let versions = array.iter().map(|version| Version(version.unwrap_or(0)));
     Some(versions.collect())

@@ -15,8 +15,8 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterVersi
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::{ColumnPath, SchemaDescriptor};
 
-use super::chunk::{self, NumericColumn};
 use super::encoding::{ColumnEncoding, choose, compression};
+use super::numeric_writer::{self, NumericColumn};
 use super::{PAGE_ROWS, ROW_GROUP_ROWS, TAG_PAGE_ROWS, tags};
 
 /// Starts a file of row groups.
@@ -27,20 +27,20 @@ pub fn begin<W: Write + Send>(
     out: W,
     schema: &SchemaRef,
 ) -> Result<SerializedFileWriter<W>, ParquetError> {
-    let properties = properties_of(schema, None, PAGE_ROWS);
+    let properties = writer_properties(schema, None, PAGE_ROWS);
     let writer = ArrowWriter::try_new(out, schema.clone(), Some(properties))?;
     Ok(writer.into_serialized_writer()?.0)
 }
 
 /// A schema in the forms of Arrow and of Parquet.
-pub struct Schemas {
+pub struct FileSchemas {
     pub arrow: SchemaRef,
     parquet: SchemaDescriptor,
     /// The range of tag columns.
     tags: Range<usize>,
 }
 
-impl Schemas {
+impl FileSchemas {
     /// # Errors
     /// When Parquet has no type for a column.
     pub fn new(arrow: SchemaRef, tags: Range<usize>) -> Result<Self, ParquetError> {
@@ -58,37 +58,37 @@ impl Schemas {
 /// When Parquet rejects a column, or the file cannot be written.
 pub fn write<W: Write + Send>(
     writer: &mut SerializedFileWriter<W>,
-    schemas: &Schemas,
+    schemas: &FileSchemas,
     pages: &[Range<usize>],
     column: &dyn Fn(usize) -> Result<ArrayRef, ParquetError>,
 ) -> Result<(), ParquetError> {
     let mut group = writer.next_row_group()?;
-    for at in 0..schemas.arrow.fields().len() {
-        let description = schemas.parquet.column(at);
-        let values = column(at)?;
-        let numbers = NumericColumn::of(&values);
-        let encoding = choose(&description, &values, numbers.as_ref(), pages)?;
+    for index in 0..schemas.arrow.fields().len() {
+        let descriptor = schemas.parquet.column(index);
+        let values = column(index)?;
+        let numbers = NumericColumn::from_array(&values);
+        let encoding = choose(&descriptor, &values, numbers.as_ref(), pages)?;
         if let ColumnEncoding::Numbers(encoding) = encoding
             && let Some(numbers) = &numbers
         {
-            let chunk = chunk::write(&description, numbers, encoding, pages)?;
-            group.append_column(&chunk.bytes, chunk.close)?;
+            let chunk = numeric_writer::write(&descriptor, numbers, encoding, pages)?;
+            group.append_column(&chunk.bytes, chunk.close_result)?;
             continue;
         }
-        let page_rows = match schemas.tags.contains(&at) {
+        let page_rows = match schemas.tags.contains(&index) {
             true => TAG_PAGE_ROWS,
             false => PAGE_ROWS,
         };
-        if let Some(chunk) = tags::write(&description, &values, page_rows)? {
-            group.append_column(&chunk.bytes, chunk.close)?;
+        if let Some(chunk) = tags::write(&descriptor, &values, page_rows)? {
+            group.append_column(&chunk.bytes, chunk.close_result)?;
             continue;
         }
-        let field = schemas.arrow.field(at);
+        let field = schemas.arrow.field(index);
         let mut writer = column_writer(field, encoding, page_rows)?;
         // In batches, since the library allocates memory for all rows that it gets at once.
         for start in (0..values.len()).step_by(TAG_PAGE_ROWS) {
-            let portion = values.slice(start, TAG_PAGE_ROWS.min(values.len() - start));
-            for leaf in compute_leaves(field, &portion)? {
+            let batch = values.slice(start, TAG_PAGE_ROWS.min(values.len() - start));
+            for leaf in compute_leaves(field, &batch)? {
                 writer.write(&leaf)?;
             }
         }
@@ -105,17 +105,17 @@ fn column_writer(
     page_rows: usize,
 ) -> Result<ArrowColumnWriter, ParquetError> {
     let schema = Arc::new(Schema::new(vec![field.clone()]));
-    let properties = properties_of(&schema, Some(encoding), page_rows);
+    let properties = writer_properties(&schema, Some(encoding), page_rows);
     let writers = ArrowWriter::try_new(std::io::sink(), schema, Some(properties))?
         .into_serialized_writer()?
         .1
         .create_column_writers(0)?;
     let mut writers = writers.into_iter();
-    let none = || ParquetError::General(format!("no writer for column {}", field.name()));
-    writers.next().ok_or_else(none)
+    let no_writer = || ParquetError::General(format!("no writer for column {}", field.name()));
+    writers.next().ok_or_else(no_writer)
 }
 
-fn properties_of(
+fn writer_properties(
     schema: &Schema,
     encoding: Option<ColumnEncoding>,
     page_rows: usize,
@@ -143,16 +143,16 @@ fn properties_of(
 
 /// A dictionary column with one value for each series, repeated over its rows.
 pub fn tag_array<'a>(values: impl Iterator<Item = (&'a str, usize)>) -> ArrayRef {
-    let mut numbers: HashMap<&str, i32> = HashMap::new();
+    let mut codes: HashMap<&str, i32> = HashMap::new();
     let mut distinct: Vec<&str> = Vec::new();
     let mut keys: Vec<i32> = Vec::new();
     for (value, rows) in values {
         let next = distinct.len() as i32;
-        let number = *numbers.entry(value).or_insert(next);
-        if number == next {
+        let code = *codes.entry(value).or_insert(next);
+        if code == next {
             distinct.push(value);
         }
-        keys.extend(std::iter::repeat_n(number, rows));
+        keys.extend(std::iter::repeat_n(code, rows));
     }
     let values: ArrayRef = Arc::new(StringArray::from(distinct));
     let keys = Int32Array::from(keys);

@@ -24,7 +24,7 @@ pub struct SeriesRange {
 
 /// The positions of one series' rows in a file, and their times.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Span {
+pub struct SeriesSpan {
     pub first_row: u64,
     pub rows: u64,
     /// Nanoseconds, both ends included.
@@ -37,13 +37,13 @@ pub struct Span {
 #[derive(Debug, Default)]
 pub struct SeriesList {
     keys: Vec<u8>,
-    entries: Vec<Entry>,
+    entries: Vec<SeriesListEntry>,
     /// The number of rows of all series.
     rows: u64,
 }
 
 #[derive(Debug)]
-struct Entry {
+struct SeriesListEntry {
     key_end: usize,
     first_row: u64,
     min_time: i64,
@@ -58,20 +58,22 @@ impl SeriesList {
 
     /// The key of the series at an index.
     #[must_use]
-    pub fn key(&self, at: usize) -> &[u8] {
-        let start = at.checked_sub(1).map_or(0, |at| self.entries[at].key_end);
-        &self.keys[start..self.entries[at].key_end]
+    pub fn key(&self, index: usize) -> &[u8] {
+        let start = index
+            .checked_sub(1)
+            .map_or(0, |index| self.entries[index].key_end);
+        &self.keys[start..self.entries[index].key_end]
     }
 
     /// The rows of the series at an index.
     #[must_use]
-    pub fn span(&self, at: usize) -> Span {
-        let entry = &self.entries[at];
+    pub fn span(&self, index: usize) -> SeriesSpan {
+        let entry = &self.entries[index];
         let end = self
             .entries
-            .get(at + 1)
+            .get(index + 1)
             .map_or(self.rows, |next| next.first_row);
-        Span {
+        SeriesSpan {
             first_row: entry.first_row,
             rows: end - entry.first_row,
             min_time: entry.min_time,
@@ -80,8 +82,8 @@ impl SeriesList {
     }
 
     /// The rows of all series.
-    pub fn spans(&self) -> impl Iterator<Item = Span> {
-        (0..self.count()).map(|at| self.span(at))
+    pub fn spans(&self) -> impl Iterator<Item = SeriesSpan> {
+        (0..self.count()).map(|index| self.span(index))
     }
 
     /// The index of a key in a list with sorted keys.
@@ -102,20 +104,20 @@ impl SeriesList {
     /// Returns true if the keys are in ascending order.
     #[must_use]
     pub fn is_sorted(&self) -> bool {
-        (1..self.count()).all(|at| self.key(at - 1) < self.key(at))
+        (1..self.count()).all(|index| self.key(index - 1) < self.key(index))
     }
 
     /// Bytes in memory.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.keys.len() + self.entries.len() * size_of::<Entry>()
+        self.keys.len() + self.entries.len() * size_of::<SeriesListEntry>()
     }
 }
 
 /// The maximum decoded size, as a guard against damaged footers.
-const DECODED_BYTES_MAX: usize = 1 << 30;
+const MAX_DECODED_BYTES: usize = 1 << 30;
 /// The maximum size of all keys, as another guard: each key may repeat the previous one.
-const KEY_BYTES_MAX: usize = 1 << 34;
+const MAX_KEY_BYTES: usize = 1 << 34;
 
 /// Encodes the series of a file one by one, in the form of the footer.
 #[derive(Debug, Default)]
@@ -138,8 +140,8 @@ impl SeriesEncoder {
         push_varint(&mut self.out, (range.key.len() - shared) as u64);
         self.out.extend_from_slice(&range.key[shared..]);
         push_varint(&mut self.out, range.rows);
-        let since = range.min_time.wrapping_sub(self.last_time);
-        push_varint(&mut self.out, zigzag(since));
+        let time_delta = range.min_time.wrapping_sub(self.last_time);
+        push_varint(&mut self.out, zigzag(time_delta));
         let length = range.max_time.wrapping_sub(range.min_time);
         push_varint(&mut self.out, length as u64);
         self.last_key.clone_from(&range.key);
@@ -168,8 +170,8 @@ pub fn encode(ranges: &[SeriesRange]) -> std::io::Result<String> {
 /// Decodes the text of a footer; `None` if it is damaged.
 #[must_use]
 pub fn decode(text: &str) -> Option<SeriesList> {
-    let bytes = unpacked(text)?;
-    let (series, key_bytes) = size_of_list(&bytes)?;
+    let bytes = decompress_text(text)?;
+    let (series, key_bytes) = measure_list(&bytes)?;
     let mut rest = bytes.as_slice();
     let mut list = SeriesList::default();
     list.keys.try_reserve_exact(key_bytes).ok()?;
@@ -178,17 +180,18 @@ pub fn decode(text: &str) -> Option<SeriesList> {
     while !rest.is_empty() {
         let shared = usize::try_from(take_varint(&mut rest)?).ok()?;
         let length = usize::try_from(take_varint(&mut rest)?).ok()?;
-        let (own, tail) = rest.split_at_checked(length)?;
+        let (suffix, tail) = rest.split_at_checked(length)?;
         rest = tail;
-        // The previous key is at least this long, as `size_of_list` has checked.
-        let before = key_start;
+        // The previous key is at least this long, as `measure_list` has checked.
+        let previous_start = key_start;
         key_start = list.keys.len();
-        list.keys.extend_from_within(before..before + shared);
-        list.keys.extend_from_slice(own);
+        list.keys
+            .extend_from_within(previous_start..previous_start + shared);
+        list.keys.extend_from_slice(suffix);
         let rows = take_varint(&mut rest)?;
         let min_time = last_time.wrapping_add(unzigzag(take_varint(&mut rest)?));
         let max_time = min_time.wrapping_add(take_varint(&mut rest)? as i64);
-        list.entries.push(Entry {
+        list.entries.push(SeriesListEntry {
             key_end: list.keys.len(),
             first_row: list.rows,
             min_time,
@@ -204,10 +207,10 @@ pub fn decode(text: &str) -> Option<SeriesList> {
 /// into memory together.
 pub struct SeriesReader {
     /// The remaining list, decompressed as it is read.
-    rest: BufReader<zstd::stream::Decoder<'static, BufReader<Cursor<Vec<u8>>>>>,
+    input: BufReader<zstd::stream::Decoder<'static, BufReader<Cursor<Vec<u8>>>>>,
     key: Vec<u8>,
     /// The rows of the current series.
-    span: Option<Span>,
+    span: Option<SeriesSpan>,
     last_time: i64,
 }
 
@@ -215,10 +218,10 @@ impl SeriesReader {
     /// Reads up to the first series; `None` if the text is damaged.
     #[must_use]
     pub fn new(text: &str) -> Option<Self> {
-        let packed = STANDARD.decode(text).ok()?;
-        let unpacked = zstd::stream::Decoder::new(Cursor::new(packed)).ok()?;
+        let compressed = STANDARD.decode(text).ok()?;
+        let decoder = zstd::stream::Decoder::new(Cursor::new(compressed)).ok()?;
         let mut reader = Self {
-            rest: BufReader::with_capacity(1 << 16, unpacked),
+            input: BufReader::with_capacity(1 << 16, decoder),
             key: Vec::new(),
             span: None,
             last_time: 0,
@@ -229,7 +232,7 @@ impl SeriesReader {
 
     /// The key and the rows of the current series; `None` after the last one.
     #[must_use]
-    pub fn current(&self) -> Option<(&[u8], Span)> {
+    pub fn current(&self) -> Option<(&[u8], SeriesSpan)> {
         self.span.map(|span| (self.key.as_slice(), span))
     }
 
@@ -237,18 +240,18 @@ impl SeriesReader {
     #[must_use]
     pub fn advance(&mut self) -> Option<()> {
         let first_row = self.span.map_or(0, |span| span.first_row + span.rows);
-        if self.rest.fill_buf().ok()?.is_empty() {
+        if self.input.fill_buf().ok()?.is_empty() {
             self.span = None;
             return Some(());
         }
         let shared = usize::try_from(self.varint()?).ok()?;
         let length = self.varint()?;
-        if shared > self.key.len() || length > DECODED_BYTES_MAX as u64 {
+        if shared > self.key.len() || length > MAX_DECODED_BYTES as u64 {
             return None;
         }
         self.key.truncate(shared);
-        let own = (&mut self.rest).take(length).read_to_end(&mut self.key);
-        if own.ok()? as u64 != length {
+        let bytes_read = (&mut self.input).take(length).read_to_end(&mut self.key);
+        if bytes_read.ok()? as u64 != length {
             return None;
         }
         let rows = self.varint()?;
@@ -256,7 +259,7 @@ impl SeriesReader {
         let max_time = min_time.wrapping_add(self.varint()? as i64);
         first_row.checked_add(rows)?;
         self.last_time = min_time;
-        self.span = Some(Span {
+        self.span = Some(SeriesSpan {
             first_row,
             rows,
             min_time,
@@ -267,10 +270,10 @@ impl SeriesReader {
 
     fn varint(&mut self) -> Option<u64> {
         let mut bytes = [0; 10];
-        for at in 0..bytes.len() {
-            self.rest.read_exact(&mut bytes[at..=at]).ok()?;
-            if bytes[at] < 0x80 {
-                return take_varint(&mut &bytes[..=at]);
+        for index in 0..bytes.len() {
+            self.input.read_exact(&mut bytes[index..=index]).ok()?;
+            if bytes[index] < 0x80 {
+                return take_varint(&mut &bytes[..=index]);
             }
         }
         None
@@ -278,42 +281,42 @@ impl SeriesReader {
 }
 
 /// The decompressed bytes of a footer's text; `None` if it is damaged.
-pub(super) fn unpacked(text: &str) -> Option<Vec<u8>> {
-    let packed = STANDARD.decode(text).ok()?;
+pub(super) fn decompress_text(text: &str) -> Option<Vec<u8>> {
+    let compressed = STANDARD.decode(text).ok()?;
     // Older files do not contain the decompressed size.
-    let size = zstd::zstd_safe::get_frame_content_size(&packed).ok()?;
+    let size = zstd::zstd_safe::get_frame_content_size(&compressed).ok()?;
     let size = size
         .and_then(|size| usize::try_from(size).ok())
         .unwrap_or(0);
-    if size > DECODED_BYTES_MAX {
+    if size > MAX_DECODED_BYTES {
         return None;
     }
     let mut bytes = Vec::new();
     bytes.try_reserve_exact(size).ok()?;
-    let decoder = zstd::stream::Decoder::new(packed.as_slice()).ok()?;
-    let mut bounded = decoder.take(DECODED_BYTES_MAX as u64 + 1);
+    let decoder = zstd::stream::Decoder::new(compressed.as_slice()).ok()?;
+    let mut bounded = decoder.take(MAX_DECODED_BYTES as u64 + 1);
     bounded.read_to_end(&mut bytes).ok()?;
-    (bytes.len() <= DECODED_BYTES_MAX).then_some(bytes)
+    (bytes.len() <= MAX_DECODED_BYTES).then_some(bytes)
 }
 
 /// The number of series in a list, and the size of their keys. Reading the list twice is faster than growing a buffer
 /// to many megabytes in steps.
-fn size_of_list(mut rest: &[u8]) -> Option<(usize, usize)> {
+fn measure_list(mut rest: &[u8]) -> Option<(usize, usize)> {
     let (mut series, mut key_bytes) = (0, 0_usize);
-    let mut last = 0;
+    let mut last_key_len = 0;
     while !rest.is_empty() {
         let shared = usize::try_from(take_varint(&mut rest)?).ok()?;
         let length = usize::try_from(take_varint(&mut rest)?).ok()?;
         rest = rest.get(length..)?;
-        if shared > last {
+        if shared > last_key_len {
             return None;
         }
         for _number in 0..3 {
             take_varint(&mut rest)?;
         }
-        last = shared + length;
-        key_bytes = key_bytes.checked_add(last)?;
-        if key_bytes > KEY_BYTES_MAX {
+        last_key_len = shared + length;
+        key_bytes = key_bytes.checked_add(last_key_len)?;
+        if key_bytes > MAX_KEY_BYTES {
             return None;
         }
         series += 1;
@@ -339,9 +342,9 @@ mod tests {
             }).collect();
             let list = decode(&encode(&ranges).unwrap()).unwrap();
             prop_assert_eq!(list.count(), ranges.len());
-            for (at, range) in ranges.iter().enumerate() {
-                let span = list.span(at);
-                prop_assert_eq!(list.key(at), range.key.as_slice());
+            for (index, range) in ranges.iter().enumerate() {
+                let span = list.span(index);
+                prop_assert_eq!(list.key(index), range.key.as_slice());
                 prop_assert_eq!((span.first_row, span.rows), (range.first_row, range.rows));
                 prop_assert_eq!((span.min_time, span.max_time), (range.min_time, range.max_time));
             }
@@ -359,37 +362,37 @@ mod tests {
             let bytes = zstd::decode_all(packed.as_slice()).unwrap();
             let older = STANDARD.encode(zstd::encode_all(bytes.as_slice(), 3).unwrap());
             let older = decode(&older).unwrap();
-            prop_assert!((0..older.count()).all(|at| older.key(at) == list.key(at)));
+            prop_assert!((0..older.count()).all(|index| older.key(index) == list.key(index)));
             prop_assert_eq!(older.count(), list.count());
         }
 
         #[test]
-        fn a_key_is_found_at_its_place(keys in prop::collection::btree_set("[ab]{0,3}", 0..12)) {
-            let range = |(at, key): (usize, &String)| SeriesRange {
-                key: key.clone().into_bytes(), first_row: at as u64, rows: 1, min_time: 0, max_time: 0,
+        fn find_returns_key_index(keys in prop::collection::btree_set("[ab]{0,3}", 0..12)) {
+            let range = |(index, key): (usize, &String)| SeriesRange {
+                key: key.clone().into_bytes(), first_row: index as u64, rows: 1, min_time: 0, max_time: 0,
             };
             let ranges: Vec<SeriesRange> = keys.iter().enumerate().map(range).collect();
             let list = decode(&encode(&ranges).unwrap()).unwrap();
             for key in ["", "a", "b", "aa", "ab", "ba", "bb", "aba", "bab", "c"] {
-                let place = keys.iter().position(|own| own == key);
-                prop_assert_eq!(list.find(key.as_bytes()), place);
+                let position = keys.iter().position(|candidate| candidate == key);
+                prop_assert_eq!(list.find(key.as_bytes()), position);
             }
         }
 
         #[test]
-        fn damaged_text_gives_none_or_something_but_no_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+        fn list_and_reader_agree_on_corrupt_text(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
             let packed = zstd::encode_all(bytes.as_slice(), 1).unwrap();
             let text = STANDARD.encode(packed);
             let list = decode(&text);
-            let mut read = 0;
+            let mut series_count = 0;
             let mut reader = SeriesReader::new(&text);
-            while let Some(own) = reader.as_mut() && own.current().is_some() {
-                read += 1;
-                if own.advance().is_none() {
+            while let Some(active_reader) = reader.as_mut() && active_reader.current().is_some() {
+                series_count += 1;
+                if active_reader.advance().is_none() {
                     reader = None;
                 }
             }
-            prop_assert_eq!(list.map(|list| list.count()), reader.map(|_| read));
+            prop_assert_eq!(list.map(|list| list.count()), reader.map(|_| series_count));
         }
     }
 }

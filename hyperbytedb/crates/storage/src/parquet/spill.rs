@@ -14,14 +14,14 @@ use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer
 use arrow_schema::DataType;
 
 /// A scratch file without a name that contains arrays.
-pub struct Spill {
+pub struct SpillFile {
     file: File,
     end: u64,
 }
 
 /// The position of an array in the file.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct SpillLocation {
     start: u64,
     data_type: DataType,
     rows: usize,
@@ -29,7 +29,7 @@ pub struct Place {
     lengths: [usize; 3],
 }
 
-impl Spill {
+impl SpillFile {
     /// Creates a spill in a file that nobody else uses and that disappears when it is closed.
     #[must_use]
     pub fn new(file: File) -> Self {
@@ -40,12 +40,12 @@ impl Spill {
     ///
     /// # Errors
     /// When the file cannot be written.
-    pub fn push(&mut self, array: &ArrayRef) -> io::Result<Place> {
+    pub fn push(&mut self, array: &ArrayRef) -> io::Result<SpillLocation> {
         let nulls = array.nulls().map(|nulls| nulls.inner().sliced());
         let (values, offsets) = match array.data_type() {
-            DataType::Float64 => (numbers::<Float64Type>(array), None),
-            DataType::Int64 => (numbers::<Int64Type>(array), None),
-            DataType::UInt64 => (numbers::<UInt64Type>(array), None),
+            DataType::Float64 => (primitive_buffer::<Float64Type>(array), None),
+            DataType::Int64 => (primitive_buffer::<Int64Type>(array), None),
+            DataType::UInt64 => (primitive_buffer::<UInt64Type>(array), None),
             DataType::Boolean => (array.as_boolean().values().sliced(), None),
             DataType::Utf8 => {
                 let texts = array.as_string::<i32>();
@@ -71,7 +71,7 @@ impl Spill {
                 self.end += part.len() as u64;
             }
         }
-        Ok(Place {
+        Ok(SpillLocation {
             start,
             data_type: array.data_type().clone(),
             rows: array.len(),
@@ -83,24 +83,27 @@ impl Spill {
     ///
     /// # Errors
     /// When the file cannot be read.
-    pub fn read(&self, place: &Place) -> io::Result<ArrayRef> {
-        let mut at = place.start;
-        let mut next = |length: usize| {
+    pub fn read(&self, location: &SpillLocation) -> io::Result<ArrayRef> {
+        let mut offset = location.start;
+        let mut read_next = |length: usize| {
             let mut bytes = vec![0; length];
-            self.file.read_exact_at(&mut bytes, at)?;
-            at += length as u64;
+            self.file.read_exact_at(&mut bytes, offset)?;
+            offset += length as u64;
             io::Result::Ok(Buffer::from_vec(bytes))
         };
-        let nulls = next(place.lengths[0])?;
-        let (values, offsets) = (next(place.lengths[1])?, next(place.lengths[2])?);
-        let nulls = (place.lengths[0] > 0)
-            .then(|| NullBuffer::new(BooleanBuffer::new(nulls, 0, place.rows)));
-        Ok(match place.data_type {
-            DataType::Float64 => of_numbers::<Float64Type>(&values, nulls),
-            DataType::Int64 => of_numbers::<Int64Type>(&values, nulls),
-            DataType::UInt64 => of_numbers::<UInt64Type>(&values, nulls),
+        let nulls = read_next(location.lengths[0])?;
+        let (values, offsets) = (
+            read_next(location.lengths[1])?,
+            read_next(location.lengths[2])?,
+        );
+        let nulls = (location.lengths[0] > 0)
+            .then(|| NullBuffer::new(BooleanBuffer::new(nulls, 0, location.rows)));
+        Ok(match location.data_type {
+            DataType::Float64 => primitive_array::<Float64Type>(&values, nulls),
+            DataType::Int64 => primitive_array::<Int64Type>(&values, nulls),
+            DataType::UInt64 => primitive_array::<UInt64Type>(&values, nulls),
             DataType::Boolean => {
-                let values = BooleanBuffer::new(values, 0, place.rows);
+                let values = BooleanBuffer::new(values, 0, location.rows);
                 Arc::new(BooleanArray::new(values, nulls))
             }
             _ => {
@@ -113,7 +116,7 @@ impl Spill {
     }
 }
 
-fn numbers<T: ArrowPrimitiveType>(array: &ArrayRef) -> Buffer {
+fn primitive_buffer<T: ArrowPrimitiveType>(array: &ArrayRef) -> Buffer {
     array.as_primitive::<T>().values().inner().clone()
 }
 
@@ -122,7 +125,7 @@ fn words<const N: usize>(bytes: &[u8]) -> impl Iterator<Item = [u8; N]> {
 }
 
 /// The bytes are copied to align them.
-fn of_numbers<T: ArrowPrimitiveType>(bytes: &[u8], nulls: Option<NullBuffer>) -> ArrayRef {
+fn primitive_array<T: ArrowPrimitiveType>(bytes: &[u8], nulls: Option<NullBuffer>) -> ArrayRef {
     let mut values = arrow_buffer::MutableBuffer::new(bytes.len());
     values.extend_from_slice(bytes);
     let values = ScalarBuffer::<T::Native>::from(Buffer::from(values));
@@ -135,7 +138,7 @@ mod tests {
     use arrow_array::{Float64Array, Int64Array, UInt64Array};
 
     #[test]
-    fn arrays_come_back_as_they_were() {
+    fn spilled_arrays_round_trip() {
         let arrays: [ArrayRef; 6] = [
             Arc::new(Float64Array::from(vec![
                 Some(1.5),
@@ -168,19 +171,19 @@ mod tests {
             ])),
             Arc::new(StringArray::from(vec!["", "", "", "", ""])),
         ];
-        let mut spill = Spill::new(tempfile::tempfile().unwrap());
+        let mut spill = SpillFile::new(tempfile::tempfile().unwrap());
         let slices: Vec<ArrayRef> = arrays
             .iter()
             .flat_map(|array| {
                 [(0, 5), (1, 3), (2, 0), (3, 2)].map(|(from, rows)| array.slice(from, rows))
             })
             .collect();
-        let places: Vec<Place> = slices
+        let locations: Vec<SpillLocation> = slices
             .iter()
             .map(|array| spill.push(array).unwrap())
             .collect();
-        for (array, place) in slices.iter().zip(&places) {
-            assert_eq!(&spill.read(place).unwrap(), array);
+        for (array, location) in slices.iter().zip(&locations) {
+            assert_eq!(&spill.read(location).unwrap(), array);
         }
     }
 }

@@ -16,12 +16,12 @@ use zstd::bulk::Compressor;
 
 use super::encoding::ZSTD_LEVEL;
 use super::hybrid;
-use super::pages::{Chunk, DataPage, Pages};
+use super::page_writer::{ChunkPageWriter, DataPage, EncodedChunk};
 
 /// If many rows have values of their own, a dictionary saves nothing.
-const DICTIONARY_BYTES_MAX: usize = 1 << 20;
+const MAX_DICTIONARY_BYTES: usize = 1 << 20;
 /// Longer values are not stored as bounds, since they would make footers large.
-const BOUND_BYTES_MAX: usize = 64;
+const MAX_BOUND_BYTES: usize = 64;
 
 /// Writes the column in pages of `page_rows` rows; `None` if it is not a tag column, or has too many values.
 ///
@@ -31,13 +31,13 @@ pub fn write(
     column: &ColumnDescPtr,
     values: &ArrayRef,
     page_rows: usize,
-) -> Result<Option<Chunk>, ParquetError> {
+) -> Result<Option<EncodedChunk>, ParquetError> {
     let Some(tags) = values.as_dictionary_opt::<Int32Type>() else {
         return Ok(None);
     };
     let names = tags.values().as_string::<i32>();
     let bytes = names.value_data().len() + 4 * names.len();
-    if bytes > DICTIONARY_BYTES_MAX || column.max_def_level() > 0 || tags.null_count() > 0 {
+    if bytes > MAX_DICTIONARY_BYTES || column.max_def_level() > 0 || tags.null_count() > 0 {
         return Ok(None);
     }
     let mut plain = Vec::with_capacity(bytes);
@@ -45,45 +45,46 @@ pub fn write(
         plain.extend_from_slice(&(name.len() as u32).to_le_bytes());
         plain.extend_from_slice(name.as_bytes());
     }
-    let mut pages = Pages::default();
-    pages.dictionary(&plain, names.len())?;
+    let mut pages = ChunkPageWriter::default();
+    pages.write_dictionary(&plain, names.len())?;
     let last = names.len().saturating_sub(1);
     let width = (usize::BITS - last.leading_zeros()).max(1) as usize;
     let mut compressor = Compressor::new(ZSTD_LEVEL)?;
     let mut index = ColumnIndexBuilder::new(Type::BYTE_ARRAY);
     let keys = tags.keys().values();
-    let mut all: Option<Range<&str>> = None;
+    let mut chunk_bounds: Option<Range<&str>> = None;
     for keys in keys.chunks(page_rows) {
         let codes: Vec<u32> = keys.iter().map(|key| key.cast_unsigned()).collect();
         let mut plain = vec![width as u8];
         hybrid::encode(&codes, width, &mut plain);
-        pages.data(&DataPage {
+        pages.write_data_page(&DataPage {
             rows: codes.len(),
             nulls: 0,
             encoding: Encoding::RLE_DICTIONARY,
             levels: &[],
             plain: &plain,
-            packed: &compressor.compress(&plain)?,
+            compressed: &compressor.compress(&plain)?,
         })?;
         let runs = codes.chunk_by(|a, b| a == b);
-        let mut own = runs.map(|run| names.value(run[0] as usize));
-        let first = own.next().unwrap_or_default();
-        let bounds = own.fold(first..first, |bounds, name| {
+        let mut page_values = runs.map(|run| names.value(run[0] as usize));
+        let first = page_values.next().unwrap_or_default();
+        let bounds = page_values.fold(first..first, |bounds, name| {
             bounds.start.min(name)..bounds.end.max(name)
         });
-        match bounds.start.len().max(bounds.end.len()) <= BOUND_BYTES_MAX {
+        match bounds.start.len().max(bounds.end.len()) <= MAX_BOUND_BYTES {
             true => index.append(false, bounds.start.into(), bounds.end.into(), 0),
             false => index.to_invalid(),
         }
-        all = Some(match all {
-            Some(all) => all.start.min(bounds.start)..all.end.max(bounds.end),
+        chunk_bounds = Some(match chunk_bounds {
+            Some(previous) => previous.start.min(bounds.start)..previous.end.max(bounds.end),
             None => bounds,
         });
     }
-    let short = all.filter(|all| all.start.len().max(all.end.len()) <= BOUND_BYTES_MAX);
-    let statistics = short.map(|all| {
+    let short_bounds =
+        chunk_bounds.filter(|bounds| bounds.start.len().max(bounds.end.len()) <= MAX_BOUND_BYTES);
+    let statistics = short_bounds.map(|bounds| {
         let bound = |name: &str| Some(ByteArray::from(name));
-        Statistics::byte_array(bound(all.start), bound(all.end), None, Some(0), false)
+        Statistics::byte_array(bound(bounds.start), bound(bounds.end), None, Some(0), false)
     });
     pages.close(column, index, statistics).map(Some)
 }

@@ -17,7 +17,7 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterVersi
 use parquet::schema::types::ColumnPath;
 use points::{FieldType, TagSet};
 use proptest::prelude::*;
-use test_support::random::Random;
+use test_support::random::SplitMixRng;
 
 use super::access::DataFiles;
 use super::encoding::compression;
@@ -28,15 +28,15 @@ use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
 use crate::error::StorageError;
 use crate::faults::NoFaults;
-use crate::files::{Answer, LocalStore, Remote};
-use crate::parquet::read::Reading;
+use crate::files::{LocalStore, PendingBytes, RemoteStore};
+use crate::parquet::read::ReadMode;
 use crate::rows::{Column, Rows, Versions};
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex, encode_key};
 
 /// The properties of a test's values.
 #[derive(Debug, Clone, Copy)]
-struct Shape {
+struct DataShape {
     seed: u64,
     /// The number of nulls among ten values.
     nulls: u64,
@@ -54,28 +54,28 @@ const TYPES: [FieldType; 7] = [
 ];
 
 fn columns() -> Vec<ColumnDef> {
-    let column = |(at, field_type): (usize, &FieldType)| ColumnDef {
-        name: format!("f{at}"),
+    let column = |(index, field_type): (usize, &FieldType)| ColumnDef {
+        name: format!("f{index}"),
         field_type: *field_type,
-        physical: format!("f{at}"),
+        physical: format!("f{index}"),
     };
     TYPES.iter().enumerate().map(column).collect()
 }
 
 /// One column of each kind: a random walk, counters, few decimals, full floats, texts, flags, and noise with two
 /// decimals.
-fn values(at: usize, rows: usize, shape: Shape, dice: &mut Random) -> ArrayRef {
+fn values(column: usize, rows: usize, shape: DataShape, rng: &mut SplitMixRng) -> ArrayRef {
     let mut value = 50_i64;
-    let mut next = |dice: &mut Random| {
-        value = value.wrapping_add(dice.below_u64(7) as i64 - 3);
-        if dice.below_u64(500) == 0 {
-            value = dice.below_u64(u64::MAX) as i64;
+    let mut next = |rng: &mut SplitMixRng| {
+        value = value.wrapping_add(rng.below_u64(7) as i64 - 3);
+        if rng.below_u64(500) == 0 {
+            value = rng.below_u64(u64::MAX) as i64;
         }
-        (dice.below_u64(10) >= shape.nulls).then_some(value)
+        (rng.below_u64(10) >= shape.nulls).then_some(value)
     };
-    let walk: Vec<Option<i64>> = (0..rows).map(|_| next(dice)).collect();
+    let walk: Vec<Option<i64>> = (0..rows).map(|_| next(rng)).collect();
     let walk = walk.into_iter();
-    match at {
+    match column {
         0 => Arc::new(walk.collect::<Int64Array>()),
         1 => Arc::new(walk.map(|v| v.map(|v| v as u64)).collect::<UInt64Array>()),
         2 => Arc::new(
@@ -84,7 +84,7 @@ fn values(at: usize, rows: usize, shape: Shape, dice: &mut Random) -> ArrayRef {
         ),
         3 => Arc::new(
             walk.map(|v| {
-                v.map(|v| (v.unsigned_abs() as f64).sqrt() + dice.below_u64(1 << 30) as f64)
+                v.map(|v| (v.unsigned_abs() as f64).sqrt() + rng.below_u64(1 << 30) as f64)
             })
             .collect::<Float64Array>(),
         ),
@@ -97,35 +97,35 @@ fn values(at: usize, rows: usize, shape: Shape, dice: &mut Random) -> ArrayRef {
                 .collect::<BooleanArray>(),
         ),
         _ => Arc::new(
-            walk.map(|v| v.map(|_| dice.below_u64(10_001) as f64 / 100.0))
+            walk.map(|v| v.map(|_| rng.below_u64(10_001) as f64 / 100.0))
                 .collect::<Float64Array>(),
         ),
     }
 }
 
-fn rows_of(lengths: &[usize], shape: Shape, index: &mut SeriesIndex) -> Rows {
-    let mut dice = Random::new(shape.seed);
+fn generate_rows(lengths: &[usize], shape: DataShape, index: &mut SeriesIndex) -> Rows {
+    let mut rng = SplitMixRng::new(shape.seed);
     let (mut series, mut times) = (Vec::new(), Vec::new());
     for (host, length) in lengths.iter().enumerate() {
         let tags = TagSet(vec![("host".into(), format!("{host:03}"))]);
         let (id, _) = index.insert(&encode_key(&tags));
         series.extend(std::iter::repeat_n(id, *length));
-        let start = dice.below_u64(1_000) as i64;
-        let uneven = dice.below_u64(2) as i64;
-        times.extend((0..*length as i64).map(|at| start + at * 10 + uneven * (at * at % 7)));
+        let start = rng.below_u64(1_000) as i64;
+        let uneven = rng.below_u64(2) as i64;
+        times.extend((0..*length as i64).map(|row| start + row * 10 + uneven * (row * row % 7)));
     }
     let rows = times.len();
-    let columns = (0..TYPES.len()).map(|at| Column {
-        id: at as u32,
-        values: values(at, rows, shape, &mut dice),
+    let columns = (0..TYPES.len()).map(|column| Column {
+        id: column as u32,
+        values: values(column, rows, shape, &mut rng),
         value_versions: None,
     });
     let columns: Vec<Column> = columns.collect();
-    let version = |dice: &mut Random| Version(1_000 + dice.below_u64(50));
+    let version = |rng: &mut SplitMixRng| Version(1_000 + rng.below_u64(50));
     let versions = if shape.keep_versions {
-        Versions::Each((0..rows).map(|_| version(&mut dice)).collect())
+        Versions::PerRow((0..rows).map(|_| version(&mut rng)).collect())
     } else {
-        Versions::One(Version(7))
+        Versions::Uniform(Version(7))
     };
     Rows {
         series,
@@ -136,9 +136,9 @@ fn rows_of(lengths: &[usize], shape: Shape, index: &mut SeriesIndex) -> Rows {
 }
 
 /// Rewrites a file as earlier builds did, when the Parquet library wrote all pages.
-fn write_as_before(path: &Path, ours: &Path) {
+fn write_legacy_file(path: &Path, source: &Path) {
     let builder =
-        ParquetRecordBatchReaderBuilder::try_new(std::fs::File::open(ours).unwrap()).unwrap();
+        ParquetRecordBatchReaderBuilder::try_new(std::fs::File::open(source).unwrap()).unwrap();
     let metadata = builder.metadata().file_metadata().key_value_metadata();
     let mut metadata: Vec<KeyValue> = metadata.unwrap().clone();
     metadata.retain(|pair| pair.key.starts_with("hyperbytedb."));
@@ -173,73 +173,87 @@ fn write_as_before(path: &Path, ours: &Path) {
 }
 
 /// Checks that the Parquet library reads the written rows.
-fn check_library(path: &Path, rows: &Rows) {
+fn check_library_reader(path: &Path, rows: &Rows) {
     let file = std::fs::File::open(path).unwrap();
     let reader = ParquetRecordBatchReaderBuilder::try_new(file).unwrap();
     let batches: Vec<_> = reader.build().unwrap().map(Result::unwrap).collect();
     let batch = concat_batches(&batches[0].schema(), &batches).unwrap();
     for column in &rows.columns {
-        let read = batch.column_by_name(&format!("f{}", column.id)).unwrap();
-        assert_eq!(read, &column.values);
+        let actual = batch.column_by_name(&format!("f{}", column.id)).unwrap();
+        assert_eq!(actual, &column.values);
     }
 }
 
 /// Checks that this crate reads the written rows of some series and times.
-fn check_ours(
+fn check_native_reader(
     data: &DataFiles,
     entry: &FileEntry,
     rows: &Rows,
     index: &SeriesIndex,
-    dice: &mut Random,
+    rng: &mut SplitMixRng,
 ) {
     let footer = data.footer(entry).unwrap();
-    let wanted: Vec<(u32, String)> = (0..TYPES.len())
-        .map(|at| (at as u32, format!("f{at}")))
+    let projection: Vec<(u32, String)> = (0..TYPES.len())
+        .map(|column| (column as u32, format!("f{column}")))
         .collect();
     let last = rows.times.iter().max().copied().unwrap_or(0);
-    for turn in 0..6 {
-        let mut ends = [(); 2].map(|()| dice.below_u64(last as u64 + 20) as i64);
-        ends.sort_unstable();
-        let time = if turn == 0 {
+    for round in 0..6 {
+        let mut bounds = [(); 2].map(|()| rng.below_u64(last as u64 + 20) as i64);
+        bounds.sort_unstable();
+        let time = if round == 0 {
             (i64::MIN, i64::MAX)
         } else {
-            (ends[0], ends[1])
+            (bounds[0], bounds[1])
         };
-        let some: SeriesSet = index.ids().filter(|_| dice.below_u64(3) > 0).collect();
-        let some = (turn % 2 == 1).then_some(some);
-        let chosen = select_rows(&footer, time, index, some.as_ref());
-        let read = data
-            .read(entry, &footer, &wanted, (&chosen, time), Reading::Once)
+        let selection: SeriesSet = index.ids().filter(|_| rng.below_u64(3) > 0).collect();
+        let selection = (round % 2 == 1).then_some(selection);
+        let ranges = select_rows(&footer, time, index, selection.as_ref());
+        let actual = data
+            .read(
+                entry,
+                &footer,
+                &projection,
+                (&ranges, time),
+                ReadMode::Uncached,
+            )
             .unwrap();
         // The second read comes from the cache, unless an earlier one already did.
         for _ in 0..2 {
             let values = data
-                .read(entry, &footer, &wanted, (&chosen, time), Reading::Values)
+                .read(
+                    entry,
+                    &footer,
+                    &projection,
+                    (&ranges, time),
+                    ReadMode::ValuesOnly,
+                )
                 .unwrap();
-            assert_eq!(values.times, read.times);
-            for (one, other) in values.columns.iter().zip(&read.columns) {
-                assert_eq!(&one.values, &other.values);
+            assert_eq!(values.times, actual.times);
+            for (cached, uncached) in values.columns.iter().zip(&actual.columns) {
+                assert_eq!(&cached.values, &uncached.values);
             }
         }
-        let places: Vec<u32> = (0..rows.len() as u32)
+        let indices: Vec<u32> = (0..rows.len() as u32)
             .filter(|row| {
-                let (series, at) = (rows.series[*row as usize], rows.times[*row as usize]);
-                time.0 <= at && at <= time.1 && some.as_ref().is_none_or(|set| set.contains(series))
+                let (series, row_time) = (rows.series[*row as usize], rows.times[*row as usize]);
+                time.0 <= row_time
+                    && row_time <= time.1
+                    && selection.as_ref().is_none_or(|set| set.contains(series))
             })
             .collect();
-        let expected = rows.take(&places, None);
-        assert_eq!(read.series, expected.series);
-        assert_eq!(read.times, expected.times);
-        for row in 0..read.len() {
-            assert_eq!(read.version(row), expected.version(row));
+        let expected = rows.take(&indices, None);
+        assert_eq!(actual.series, expected.series);
+        assert_eq!(actual.times, expected.times);
+        for row in 0..actual.len() {
+            assert_eq!(actual.version(row), expected.version(row));
         }
-        for column in &read.columns {
+        for column in &actual.columns {
             match expected.column(column.id) {
                 Some(expected) => assert_eq!(&column.values, &expected.values),
                 None => assert_eq!(column.values.null_count(), column.values.len()),
             }
         }
-        assert!(read.is_empty() || read.columns.len() == TYPES.len());
+        assert!(actual.is_empty() || actual.columns.len() == TYPES.len());
     }
 }
 
@@ -248,66 +262,66 @@ fn data_files(directory: &Path) -> DataFiles {
     DataFiles::new(store, 1 << 20, 1 << 20)
 }
 
-fn check(lengths: &[usize], shape: Shape) {
+fn check_round_trip(lengths: &[usize], shape: DataShape) {
     let directory = tempfile::tempdir().unwrap();
     let data = data_files(directory.path());
     let mut index = SeriesIndex::default();
-    let rows = rows_of(lengths, shape, &mut index);
+    let rows = generate_rows(lengths, shape, &mut index);
     let columns = columns();
-    let key_of = |id: SeriesId| index.key(id).to_vec();
+    let series_key = |id: SeriesId| index.key(id).to_vec();
     let contents = FileContents {
         id: 1,
         path: "m/1.parquet".into(),
         rows: &rows,
         columns: &columns,
-        key_of: &key_of,
+        series_key: &series_key,
         keep_versions: shape.keep_versions,
         clean_seq: 0,
         partition_ns: None,
     };
     let entry = data.write(&contents).unwrap();
     let path = data.local_path(&entry);
-    let mut dice = Random::new(shape.seed ^ 1);
-    check_library(&path, &rows);
-    check_ours(&data, &entry, &rows, &index, &mut dice);
-    let before = FileEntry {
+    let mut rng = SplitMixRng::new(shape.seed ^ 1);
+    check_library_reader(&path, &rows);
+    check_native_reader(&data, &entry, &rows, &index, &mut rng);
+    let legacy_entry = FileEntry {
         path: "before.parquet".into(),
         ..entry
     };
-    write_as_before(&data.local_path(&before), &path);
-    check_ours(&data, &before, &rows, &index, &mut dice);
+    write_legacy_file(&data.local_path(&legacy_entry), &path);
+    check_native_reader(&data, &legacy_entry, &rows, &index, &mut rng);
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
     #[test]
-    fn what_is_written_is_read(
+    fn written_rows_round_trip(
         lengths in prop::collection::vec(prop_oneof![1..200_usize, 1..9_000_usize], 1..8),
         seed in any::<u64>(),
         nulls in prop_oneof![Just(0_u64), 0..11_u64],
         keep_versions in any::<bool>(),
     ) {
-        check(&lengths, Shape { seed, nulls, keep_versions });
+        check_round_trip(&lengths, DataShape { seed, nulls, keep_versions });
     }
 
     /// Reading a file with any damage returns rows or an error.
     #[test]
-    fn damaged_files_give_errors_but_no_panic(
-        seed in any::<u64>(), at in 0.0..1.0_f64, byte in any::<u8>(), cut in any::<bool>(),
+    fn reading_corrupt_file_never_panics(
+        seed in any::<u64>(), fraction in 0.0..1.0_f64, byte in any::<u8>(), remove_bytes in any::<bool>(),
     ) {
         let directory = tempfile::tempdir().unwrap();
         let data = data_files(directory.path());
         let mut index = SeriesIndex::default();
-        let shape = Shape { seed, nulls: 2, keep_versions: false };
-        let rows = rows_of(&[300, 20], shape, &mut index);
+        let shape = DataShape { seed, nulls: 2, keep_versions: false };
+        let rows = generate_rows(&[300, 20], shape, &mut index);
         let columns = columns();
-        let key_of = |id: SeriesId| index.key(id).to_vec();
+        let series_key = |id: SeriesId| index.key(id).to_vec();
         let contents = FileContents {
             id: 1,
             path: "m/1.parquet".into(),
             rows: &rows,
             columns: &columns,
-            key_of: &key_of,
+            series_key: &series_key,
             keep_versions: false,
             clean_seq: 0,
             partition_ns: None,
@@ -315,31 +329,31 @@ proptest! {
         let entry = data.write(&contents).unwrap();
         let path = data.local_path(&entry);
         let mut bytes = std::fs::read(&path).unwrap();
-        let at = (at * bytes.len() as f64) as usize;
-        if cut {
-            bytes.drain(at..bytes.len().min(at + 1 + usize::from(byte)));
+        let offset = (fraction * bytes.len() as f64) as usize;
+        if remove_bytes {
+            bytes.drain(offset..bytes.len().min(offset + 1 + usize::from(byte)));
         } else {
-            bytes[at] = byte;
+            bytes[offset] = byte;
         }
         std::fs::write(&path, bytes).unwrap();
-        let wanted: Vec<(u32, String)> = (0..4).map(|at| (at, format!("f{at}"))).collect();
+        let projection: Vec<(u32, String)> = (0..4).map(|column| (column, format!("f{column}"))).collect();
         if let Ok(footer) = data.footer(&entry) {
             let time = (i64::MIN, i64::MAX);
-            let chosen = select_rows(&footer, time, &index, None);
-            let _ = data.read(&entry, &footer, &wanted, (&chosen, time), Reading::Once);
+            let ranges = select_rows(&footer, time, &index, None);
+            let _ = data.read(&entry, &footer, &projection, (&ranges, time), ReadMode::Uncached);
         }
     }
 }
 
 /// A bucket that fails to answer one of the requests.
-struct Flaky {
+struct FlakyRemote {
     file: Vec<u8>,
-    left: AtomicUsize,
+    requests_until_failure: AtomicUsize,
 }
 
-impl Remote for Flaky {
-    fn ask(&self, _path: &str, offset: u64, length: u64) -> Answer {
-        if self.left.fetch_sub(1, Ordering::Relaxed) == 0 {
+impl RemoteStore for FlakyRemote {
+    fn request_range(&self, _path: &str, offset: u64, length: u64) -> PendingBytes {
+        if self.requests_until_failure.fetch_sub(1, Ordering::Relaxed) == 0 {
             return Box::new(|| Err(io::Error::other("the stream ended")));
         }
         let bytes = self.file[offset as usize..][..length as usize].to_vec();
@@ -349,54 +363,60 @@ impl Remote for Flaky {
 
 /// If the file counted as damaged, it would be quarantined.
 #[test]
-fn a_file_whose_bytes_do_not_come_is_not_damaged() {
-    let mut read_whole = false;
-    for failing in 0.. {
+fn failed_remote_read_is_not_corruption() {
+    let mut succeeded = false;
+    for failing_request in 0.. {
         let directory = tempfile::tempdir().unwrap();
         let data = data_files(directory.path());
         let mut index = SeriesIndex::default();
-        let shape = Shape {
+        let shape = DataShape {
             seed: 1,
             nulls: 2,
             keep_versions: false,
         };
-        let rows = rows_of(&[200_000], shape, &mut index);
-        let key_of = |id: SeriesId| index.key(id).to_vec();
+        let rows = generate_rows(&[200_000], shape, &mut index);
+        let series_key = |id: SeriesId| index.key(id).to_vec();
         let contents = FileContents {
             id: 1,
             path: "m/1.parquet".into(),
             rows: &rows,
             columns: &columns(),
-            key_of: &key_of,
+            series_key: &series_key,
             keep_versions: false,
             clean_seq: 0,
             partition_ns: None,
         };
         let entry = data.write(&contents).unwrap();
-        let remote = Flaky {
+        let remote = FlakyRemote {
             file: std::fs::read(data.local_path(&entry)).unwrap(),
-            left: AtomicUsize::new(failing),
+            requests_until_failure: AtomicUsize::new(failing_request),
         };
         let data = data.with_remote(Some(Arc::new(remote))).unwrap();
-        data.send_away(&entry).unwrap();
-        let read = data.footer(&entry).and_then(|footer| {
+        data.evict(&entry).unwrap();
+        let result = data.footer(&entry).and_then(|footer| {
             let time = (i64::MIN, i64::MAX);
-            let chosen = select_rows(&footer, time, &index, None);
+            let ranges = select_rows(&footer, time, &index, None);
             // The library reads the last of these columns.
-            let wanted = [(3, "f3".to_string()), (4, "f4".to_string())];
-            data.read(&entry, &footer, &wanted, (&chosen, time), Reading::Once)
+            let projection = [(3, "f3".to_string()), (4, "f4".to_string())];
+            data.read(
+                &entry,
+                &footer,
+                &projection,
+                (&ranges, time),
+                ReadMode::Uncached,
+            )
         });
-        match read {
+        match result {
             Err(error) => assert!(
                 matches!(error, StorageError::Io { .. }),
-                "{failing}: {error}"
+                "{failing_request}: {error}"
             ),
             Ok(_) => {
-                assert!(failing > 1, "the file is too small");
-                read_whole = true;
+                assert!(failing_request > 1, "the file is too small");
+                succeeded = true;
                 break;
             }
         }
     }
-    assert!(read_whole);
+    assert!(succeeded);
 }

@@ -12,12 +12,12 @@ use parquet::file::metadata::KeyValue;
 use parquet::file::writer::SerializedFileWriter;
 use serde::Serialize;
 
-use super::group::{Fill, Group, GroupColumns};
 use super::intervals::IntervalsEncoder;
 use super::layout;
-use super::presence::Presence;
-use super::row_group::{self, Schemas};
+use super::presence::PartitionPresence;
+use super::row_group::{self, FileSchemas};
 use super::series_ranges::{SeriesEncoder, SeriesRange};
+use super::write_buffer::{FillLevel, GroupColumns, RowGroupBuffer};
 use super::{COLUMNS_KEY, INTERVALS_KEY, ROW_GROUP_ROWS, SERIES_KEY, VERSIONS_KEY};
 use crate::catalog::file::{
     FileEntry, VERSION_COLUMN, renamed_tags, tag_column, value_version_column,
@@ -25,9 +25,9 @@ use crate::catalog::file::{
 use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
-use crate::files::{LocalStore, PendingFile, Summed};
-use crate::rows::{ColumnId, Rows, data_type_of};
-use crate::series::{SeriesId, pairs};
+use crate::files::{ChecksumWriter, LocalStore, PendingFile};
+use crate::rows::{ColumnId, Rows, arrow_type};
+use crate::series::{SeriesId, tag_pairs};
 
 /// The description of a new file.
 pub struct FileSpec {
@@ -86,11 +86,11 @@ pub fn tag_columns(keys: BTreeSet<String>, columns: &[ColumnDef]) -> Vec<TagColu
 /// The keys of the tags that some series have.
 pub fn tag_keys(
     series: impl Iterator<Item = SeriesId>,
-    key_of: &dyn Fn(SeriesId) -> Vec<u8>,
+    series_key: &dyn Fn(SeriesId) -> Vec<u8>,
 ) -> BTreeSet<String> {
     let mut keys = BTreeSet::new();
     for series in series {
-        for (key, _) in pairs(&key_of(series)) {
+        for (key, _) in tag_pairs(&series_key(series)) {
             if !keys.contains(key.as_ref()) {
                 keys.insert(key.into_owned());
             }
@@ -109,7 +109,7 @@ pub struct FileContents<'a> {
     /// The columns to which the numbers in `rows` refer.
     pub columns: &'a [ColumnDef],
     /// Returns the key of a series id.
-    pub key_of: &'a dyn Fn(SeriesId) -> Vec<u8>,
+    pub series_key: &'a dyn Fn(SeriesId) -> Vec<u8>,
     /// Whether to keep the version of each row, for rows that may be merged with others of any version.
     pub keep_versions: bool,
     /// Deletes with numbers up to this one were applied to the rows.
@@ -124,7 +124,10 @@ pub struct FileContents<'a> {
 /// When the file cannot be written; nothing is visible then.
 pub fn write_file(store: &LocalStore, contents: &FileContents<'_>) -> Result<FileEntry> {
     let FileContents { rows, columns, .. } = contents;
-    let keys = tag_keys(rows.by_series().map(|(series, _)| series), contents.key_of);
+    let keys = tag_keys(
+        rows.by_series().map(|(series, _)| series),
+        contents.series_key,
+    );
     let fields = rows.columns.iter().map(|column| FieldColumn {
         id: column.id,
         definition: columns[column.id as usize].clone(),
@@ -143,7 +146,7 @@ pub fn write_file(store: &LocalStore, contents: &FileContents<'_>) -> Result<Fil
         partition_ns: contents.partition_ns,
     };
     let mut writer = FileWriter::new(store, spec)?;
-    writer.push(rows, contents.key_of)?;
+    writer.push(rows, contents.series_key)?;
     writer.finish()
 }
 
@@ -160,20 +163,20 @@ struct ColumnRole<'a> {
 /// A data file being written. It becomes visible with [`FileWriter::finish`]; if it is dropped before, nothing remains.
 pub struct FileWriter {
     spec: FileSpec,
-    schemas: Schemas,
+    schemas: FileSchemas,
     pending: PendingFile,
-    out: SerializedFileWriter<BufWriter<Summed<File>>>,
+    out: SerializedFileWriter<BufWriter<ChecksumWriter<File>>>,
     /// The final path, for errors.
-    place: PathBuf,
-    group: Group,
+    final_path: PathBuf,
+    group: RowGroupBuffer,
     series: SeriesEncoder,
     intervals: IntervalsEncoder,
-    summary: Summary,
+    summary: FileSummary,
 }
 
 /// The properties of all rows so far.
 #[derive(Default)]
-struct Summary {
+struct FileSummary {
     rows: u64,
     series: u64,
     times: Option<(i64, i64)>,
@@ -183,16 +186,16 @@ struct Summary {
     /// Tags that some series has.
     tags: HashSet<String>,
     /// Set if the file may span several partitions.
-    presence: Option<Presence>,
+    presence: Option<PartitionPresence>,
 }
 
-impl Summary {
-    /// Records the tags of a series, until all `most` tags have occurred.
-    fn take_tags(&mut self, key: &[u8], most: usize) {
-        if self.tags.len() == most {
+impl FileSummary {
+    /// Records the tags of a series, until all `tag_count` tags have occurred.
+    fn record_tags(&mut self, key: &[u8], tag_count: usize) {
+        if self.tags.len() == tag_count {
             return;
         }
-        for (tag, _) in pairs(key) {
+        for (tag, _) in tag_pairs(key) {
             if !self.tags.contains(tag.as_ref()) {
                 self.tags.insert(tag.into_owned());
             }
@@ -206,24 +209,24 @@ impl FileWriter {
     /// # Errors
     /// When the file cannot be created.
     pub fn new(store: &LocalStore, spec: FileSpec) -> Result<Self> {
-        let place = store.path(&spec.path);
-        let fail = |error| StorageError::io("cannot write file", &place, error);
+        let final_path = store.path(&spec.path);
+        let write_error = |error| StorageError::io("cannot write file", &final_path, error);
         let (pending, file) = store.create(&spec.path)?;
-        let arrow = Arc::new(schema_of(&spec));
-        let schemas = Schemas::new(arrow, 1..1 + spec.tags.len()).map_err(fail)?;
-        let out = BufWriter::with_capacity(1 << 18, Summed::new(file));
-        let out = row_group::begin(out, &schemas.arrow).map_err(fail)?;
+        let arrow = Arc::new(arrow_schema(&spec));
+        let schemas = FileSchemas::new(arrow, 1..1 + spec.tags.len()).map_err(write_error)?;
+        let out = BufWriter::with_capacity(1 << 18, ChecksumWriter::new(file));
+        let out = row_group::begin(out, &schemas.arrow).map_err(write_error)?;
         Ok(Self {
             schemas,
             pending,
             out,
-            place,
-            group: Group::default(),
+            final_path,
+            group: RowGroupBuffer::default(),
             series: SeriesEncoder::default(),
             intervals: IntervalsEncoder::default(),
-            summary: Summary {
-                presence: spec.partition_ns.map(Presence::new),
-                ..Summary::default()
+            summary: FileSummary {
+                presence: spec.partition_ns.map(PartitionPresence::new),
+                ..FileSummary::default()
             },
             spec,
         })
@@ -234,28 +237,31 @@ impl FileWriter {
     ///
     /// # Errors
     /// When the file cannot be written.
-    pub fn push(&mut self, rows: &Rows, key_of: &dyn Fn(SeriesId) -> Vec<u8>) -> Result<()> {
+    pub fn push(&mut self, rows: &Rows, series_key: &dyn Fn(SeriesId) -> Vec<u8>) -> Result<()> {
         let mut start = 0;
         while start < rows.len() {
             let end = rows
                 .len()
                 .min(start + self.spec.group_rows - self.group.rows);
-            let piece = rows.ranges(std::slice::from_ref(&(start..end)), None);
-            self.take(piece, key_of);
-            match self.group.fill(self.spec.group_rows, self.spec.group_bytes) {
-                Fill::Small => {}
-                Fill::Wide => self.group.spill(&self.pending)?,
-                Fill::Full => self.write_group()?,
+            let batch = rows.take_ranges(std::slice::from_ref(&(start..end)), None);
+            self.buffer_rows(batch, series_key);
+            match self
+                .group
+                .fill_level(self.spec.group_rows, self.spec.group_bytes)
+            {
+                FillLevel::Small => {}
+                FillLevel::Wide => self.group.spill(&self.pending)?,
+                FillLevel::Full => self.write_group()?,
             }
             start = end;
         }
         Ok(())
     }
 
-    fn take(&mut self, rows: Rows, key_of: &dyn Fn(SeriesId) -> Vec<u8>) {
+    fn buffer_rows(&mut self, rows: Rows, series_key: &dyn Fn(SeriesId) -> Vec<u8>) {
         for (series, range) in rows.by_series() {
             let times = &rows.times[range];
-            self.take_series(key_of(series), times);
+            self.record_series(series_key(series), times);
         }
         let summary = &mut self.summary;
         summary.rows += rows.len() as u64;
@@ -266,7 +272,9 @@ impl FileWriter {
             let (low, high) = summary.versions.unwrap_or((min, max));
             summary.versions = Some((low.min(min), high.max(max)));
         }
-        summary.fields.extend(rows.columns.iter().map(|own| own.id));
+        summary
+            .fields
+            .extend(rows.columns.iter().map(|column| column.id));
         if let Some(presence) = &mut summary.presence {
             presence.push(&rows);
         }
@@ -274,7 +282,7 @@ impl FileWriter {
     }
 
     /// Records the next rows of a series.
-    fn take_series(&mut self, key: Vec<u8>, times: &[i64]) {
+    fn record_series(&mut self, key: Vec<u8>, times: &[i64]) {
         let (Some(min_time), Some(max_time)) = (times.first(), times.last()) else {
             return;
         };
@@ -292,7 +300,7 @@ impl FileWriter {
                     }
                     None => 0,
                 };
-                self.summary.take_tags(&key, self.spec.tags.len());
+                self.summary.record_tags(&key, self.spec.tags.len());
                 self.summary.series += 1;
                 self.group.ranges.push(SeriesRange {
                     key,
@@ -309,12 +317,12 @@ impl FileWriter {
     fn write_group(&mut self) -> Result<()> {
         let group = &self.group;
         let start = group.first_row as usize;
-        let pages = layout::pages(&group.ranges, start, start + group.rows);
+        let pages = layout::split_into_pages(&group.ranges, start, start + group.rows);
         let columns = GroupColumns::new(&self.spec, group);
-        row_group::write(&mut self.out, &self.schemas, &pages, &|at| {
-            columns.column(at)
+        row_group::write(&mut self.out, &self.schemas, &pages, &|index| {
+            columns.column(index)
         })
-        .map_err(|error| StorageError::io("cannot write file", &self.place, error))?;
+        .map_err(|error| StorageError::io("cannot write file", &self.final_path, error))?;
         self.group = self.group.next();
         Ok(())
     }
@@ -331,46 +339,50 @@ impl FileWriter {
             self.series.push(last);
             self.intervals.end_series();
         }
-        let place = self.place;
-        let fail = |error: ParquetError| StorageError::io("cannot write file", &place, error);
-        let io = |error: std::io::Error| StorageError::io("cannot write file", &place, error);
+        let final_path = self.final_path;
+        let parquet_error =
+            |error: ParquetError| StorageError::io("cannot write file", &final_path, error);
+        let io_error =
+            |error: std::io::Error| StorageError::io("cannot write file", &final_path, error);
         let (low, high) = self.summary.versions.unwrap_or_default();
         let metadata = [
-            (COLUMNS_KEY, roles_of(&self.spec, &self.summary)?),
+            (COLUMNS_KEY, column_roles_json(&self.spec, &self.summary)?),
             (VERSIONS_KEY, format!("[{},{}]", low.0, high.0)),
-            (SERIES_KEY, self.series.finish().map_err(io)?),
-            (INTERVALS_KEY, self.intervals.finish().map_err(io)?),
+            (SERIES_KEY, self.series.finish().map_err(io_error)?),
+            (INTERVALS_KEY, self.intervals.finish().map_err(io_error)?),
         ];
         for (key, value) in metadata {
             let pair = KeyValue::new(key.to_string(), value);
             self.out.append_key_value_metadata(pair);
         }
-        let out = self.out.into_inner().map_err(fail)?;
-        let summed = out.into_inner().map_err(|error| io(error.into_error()))?;
-        let (file, crc32c) = summed.finish();
+        let out = self.out.into_inner().map_err(parquet_error)?;
+        let checksummed = out
+            .into_inner()
+            .map_err(|error| io_error(error.into_error()))?;
+        let (file, crc32c) = checksummed.finish();
         self.pending.publish(&file)?;
         let bytes = file
             .metadata()
-            .map_err(|error| StorageError::io("cannot read", &place, error))?
+            .map_err(|error| StorageError::io("cannot read", &final_path, error))?
             .len();
         Ok(FileEntry {
             crc32c,
-            ..entry_of(self.spec, self.summary, bytes)
+            ..build_entry(self.spec, self.summary, bytes)
         })
     }
 }
 
-fn schema_of(spec: &FileSpec) -> Schema {
+fn arrow_schema(spec: &FileSpec) -> Schema {
     let time = DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into()));
     let mut fields = vec![Field::new("time", time, false)];
     let tag = DataType::Dictionary(Box::new(DataType::Int32), Box::new(DataType::Utf8));
     let tags = spec.tags.iter();
-    fields.extend(tags.map(|own| Field::new(&own.column, tag.clone(), false)));
+    fields.extend(tags.map(|tag_column| Field::new(&tag_column.column, tag.clone(), false)));
     fields.extend(spec.fields.iter().map(|field| {
         let definition = &field.definition;
         Field::new(
             &definition.physical,
-            data_type_of(definition.field_type),
+            arrow_type(definition.field_type),
             true,
         )
     }));
@@ -385,7 +397,7 @@ fn schema_of(spec: &FileSpec) -> Schema {
 }
 
 /// The roles of the columns that have a value, for the footer.
-fn roles_of(spec: &FileSpec, summary: &Summary) -> Result<String> {
+fn column_roles_json(spec: &FileSpec, summary: &FileSummary) -> Result<String> {
     let tags = spec.tags.iter();
     let tags = tags.filter(|tag| summary.tags.contains(&tag.key));
     let tags = tags.map(|tag| ColumnRole {
@@ -407,23 +419,27 @@ fn roles_of(spec: &FileSpec, summary: &Summary) -> Result<String> {
         .map_err(|error| StorageError::io("cannot write file", &spec.path, error))
 }
 
-fn entry_of(spec: FileSpec, summary: Summary, bytes: u64) -> FileEntry {
+fn build_entry(spec: FileSpec, summary: FileSummary, bytes: u64) -> FileEntry {
     let (min_time, max_time) = summary.times.unwrap_or_default();
     let (min_version, max_version) = summary.versions.unwrap_or_default();
     let tags = spec.tags.into_iter();
-    let tags: Vec<TagColumn> = tags.filter(|own| summary.tags.contains(&own.key)).collect();
+    let tags: Vec<TagColumn> = tags.filter(|tag| summary.tags.contains(&tag.key)).collect();
     let renamed = tags.iter().filter(|tag| tag.column != tag_column(&tag.key));
     let tag_columns: BTreeMap<String, String> = renamed
         .map(|tag| (tag.key.clone(), tag.column.clone()))
         .collect();
     let presence = summary.presence.as_ref();
-    let row_spans = presence.map(Presence::row_spans).unwrap_or_default();
-    let spans = presence.map(Presence::spans).unwrap_or_default();
-    let of_column = |field: &FieldColumn| {
+    let row_spans = presence
+        .map(PartitionPresence::row_spans)
+        .unwrap_or_default();
+    let spans = presence
+        .map(PartitionPresence::column_spans)
+        .unwrap_or_default();
+    let named_spans = |field: &FieldColumn| {
         let spans = spans.get(&field.id)?;
         Some((field.definition.physical.clone(), spans.clone()))
     };
-    let column_spans = spec.fields.iter().filter_map(of_column).collect();
+    let column_spans = spec.fields.iter().filter_map(named_spans).collect();
     let fields = spec.fields.into_iter();
     let fields = fields.filter(|field| summary.fields.contains(&field.id));
     FileEntry {

@@ -5,14 +5,14 @@ use points::{FieldType, TagSet};
 use crate::error::StorageError;
 use crate::read::view::ReadView;
 use crate::rows::cast::{CastEffect, Scalar};
-use crate::rows::retyped::{Retyped, RetypedField};
+use crate::rows::retyped::{MultiTypeFields, RetypedField};
 use crate::rows::{ColumnId, Rows};
 
 /// The approximate number of rows that are read at once.
 const PART_ROWS: u64 = 1 << 16;
 /// The maximum number of examples, and of characters of each value.
-const EXAMPLES_MAX: usize = 3;
-const EXAMPLE_CHARS_MAX: usize = 40;
+const MAX_EXAMPLES: usize = 3;
+const MAX_EXAMPLE_CHARS: usize = 40;
 
 /// The effects of a cast on the values of a field.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -50,13 +50,13 @@ impl CastReport {
         (name, field_type): (&str, FieldType),
         check: impl Fn() -> Result<(), E>,
     ) -> Result<(), E> {
-        view.retyped = Retyped::default();
+        view.retyped = MultiTypeFields::default();
         let sources = FieldType::ALL
             .iter()
-            .filter_map(|own| view.column_of(name, *own));
+            .filter_map(|stored_type| view.find_column(name, *stored_type));
         let field = RetypedField {
             field_type,
-            target: view.column_of(name, field_type).unwrap_or(ColumnId::MAX),
+            target: view.find_column(name, field_type).unwrap_or(ColumnId::MAX),
             sources: sources.collect(),
         };
         let mut add = |rows: Rows| {
@@ -64,9 +64,9 @@ impl CastReport {
             check()
         };
         let columns = &field.sources;
-        for file in &view.apart().files {
+        for file in &view.separate_read_plan().files {
             if view
-                .in_file(file, columns)
+                .file_projection(file, columns)
                 .iter()
                 .all(|(id, _)| *id == field.target)
             {
@@ -83,14 +83,14 @@ impl CastReport {
         {
             add(part.read(columns))?;
         }
-        view.merged(columns).try_for_each(|rows| add(rows?))
+        view.merged_rows(columns).try_for_each(|rows| add(rows?))
     }
 
     fn add_rows(&mut self, rows: &Rows, field: &RetypedField, view: &ReadView) {
-        let latest = field.latest(rows);
-        for column in latest.iter().filter(|own| own.id != field.target) {
-            let values =
-                (0..rows.len()).filter_map(|row| Some((row, Scalar::at(&column.values, row)?)));
+        let latest = field.latest_columns(rows);
+        for column in latest.iter().filter(|column| column.id != field.target) {
+            let values = (0..rows.len())
+                .filter_map(|row| Some((row, Scalar::from_row(&column.values, row)?)));
             for (row, value) in values {
                 let effect = value.effect(field.field_type);
                 self.cast += 1;
@@ -98,11 +98,11 @@ impl CastReport {
                 self.changed += u64::from(effect == CastEffect::Changed);
                 self.hidden += u64::from(effect == CastEffect::Hidden);
                 let is_lossy = matches!(effect, CastEffect::Changed | CastEffect::Hidden);
-                if is_lossy && self.examples.len() < EXAMPLES_MAX {
+                if is_lossy && self.examples.len() < MAX_EXAMPLES {
                     self.examples.push(LossyValue {
-                        tags: view.table.with_series(|all| all.tags(rows.series[row])),
+                        tags: view.table.with_series(|index| index.tags(rows.series[row])),
                         time: rows.times[row],
-                        value: value.to_string().chars().take(EXAMPLE_CHARS_MAX).collect(),
+                        value: value.to_string().chars().take(MAX_EXAMPLE_CHARS).collect(),
                     });
                 }
             }

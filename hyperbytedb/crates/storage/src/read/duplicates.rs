@@ -6,25 +6,25 @@ use std::collections::BinaryHeap;
 
 use crate::error::{Result, StorageError};
 use crate::long_work;
-use crate::parquet::read::Reading;
+use crate::parquet::read::ReadMode;
 use crate::read::view::ReadView;
 use crate::series::SeriesId;
 use crate::table::overlaps::{Overlap, SourceId};
 
 /// The maximum number of rows that one reader examines; it cannot be cancelled meanwhile.
-const EXAMINED_ROWS_MAX: u64 = 32_000_000;
+const MAX_EXAMINED_ROWS: u64 = 32_000_000;
 
 impl ReadView {
     /// Removes the windows in which an earlier reader found no duplicate points.
-    pub fn skip_known_overlaps(&mut self) {
+    pub fn skip_duplicate_free_overlaps(&mut self) {
         let has_duplicates =
             |time: &(i64, i64)| self.table.overlaps.has_duplicates(&self.overlap(*time));
-        let left = self
+        let remaining = self
             .overlaps
             .iter()
             .copied()
             .filter(|time| has_duplicates(time) != Some(false));
-        self.set_overlaps(left.collect());
+        self.set_overlaps(remaining.collect());
     }
 
     /// Finds out for all readers whether a point occurs twice in the overlaps. For a reader of all rows that takes less
@@ -43,14 +43,14 @@ impl ReadView {
         let mut examined = 0;
         for time in &self.overlaps {
             let (overlap, (_, rows)) = (self.overlap(*time), self.extent(*time));
-            if examined + rows <= EXAMINED_ROWS_MAX
+            if examined + rows <= MAX_EXAMINED_ROWS
                 && self.table.overlaps.has_duplicates(&overlap).is_none()
             {
                 examined += rows;
                 check(examined)?;
                 self.table
                     .overlaps
-                    .note(overlap, self.has_duplicates(*time)?);
+                    .insert(overlap, self.has_duplicates(*time)?);
             }
         }
         Ok(())
@@ -65,28 +65,28 @@ impl ReadView {
     }
 
     fn has_duplicates(&self, time: (i64, i64)) -> Result<bool> {
-        for slice in self.slices_of(&[time]) {
+        for slice in self.split_windows(&[time]) {
             long_work::yield_if_due();
-            let files = self.read_files(slice, &[], Reading::Values)?;
-            let mut stretches: Vec<(SeriesId, &[i64])> = Vec::new();
+            let files = self.read_files(slice, &[], ReadMode::ValuesOnly)?;
+            let mut series_times: Vec<(SeriesId, &[i64])> = Vec::new();
             for rows in &files {
-                stretches.extend(
+                series_times.extend(
                     rows.by_series()
                         .map(|(series, range)| (series, &rows.times[range])),
                 );
             }
             for run in self.runs_within(slice) {
-                for of in run.series_rows(None) {
-                    of.within(&run.rows, &[slice], &mut |range| {
-                        stretches.push((of.series, &run.rows.times[range]))
+                for series_rows in run.series_rows(None) {
+                    series_rows.visit_time_ranges(&run.rows, &[slice], &mut |range| {
+                        series_times.push((series_rows.series, &run.rows.times[range]))
                     });
                 }
             }
-            stretches.sort_by_key(|(series, _)| *series);
-            let mut by_series = stretches.chunk_by(|a, b| a.0 == b.0);
-            if by_series
-                .any(|own| own.len() > 1 && have_common_time(own.iter().map(|(_, times)| *times)))
-            {
+            series_times.sort_by_key(|(series, _)| *series);
+            let mut by_series = series_times.chunk_by(|a, b| a.0 == b.0);
+            if by_series.any(|group| {
+                group.len() > 1 && have_common_time(group.iter().map(|(_, times)| *times))
+            }) {
                 return Ok(true);
             }
         }
@@ -104,7 +104,7 @@ fn have_common_time<'a>(lists: impl Iterator<Item = &'a [i64]>) -> bool {
         };
         match earliest.binary_search(next) {
             Ok(_) => return true,
-            Err(later) if later < earliest.len() => lists.push(Reverse(&earliest[later..])),
+            Err(index) if index < earliest.len() => lists.push(Reverse(&earliest[index..])),
             Err(_) => {}
         }
     }
@@ -122,11 +122,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_common_time_is_found_exactly_if_there_is_one(sets in vec(btree_set(0..80_i64, 0..8), 0..6)) {
+        fn have_common_time_detects_exactly_the_duplicates(sets in vec(btree_set(0..80_i64, 0..8), 0..6)) {
             let lists: Vec<Vec<i64>> = sets.into_iter().map(Vec::from_iter).collect();
             let distinct: BTreeSet<i64> = lists.concat().into_iter().collect();
-            let found = have_common_time(lists.iter().map(Vec::as_slice));
-            prop_assert_eq!(found, distinct.len() < lists.concat().len());
+            let has_common = have_common_time(lists.iter().map(Vec::as_slice));
+            prop_assert_eq!(has_common, distinct.len() < lists.concat().len());
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::catalog::file::FileEntry;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::parquet::footer::Footer;
-use crate::parquet::read::{Reading, RowRange};
+use crate::parquet::read::{ReadMode, RowRange};
 use crate::read::view::ReadView;
 use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
@@ -14,7 +14,7 @@ use crate::series::tag_index::SeriesSet;
 
 /// Tells which rows of a file have a value of a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Presence {
+pub enum ColumnPresence {
     /// The file lacks the column.
     None,
     Some,
@@ -25,151 +25,159 @@ pub enum Presence {
 #[derive(Debug, Clone)]
 pub struct FilePart {
     pub(crate) file: Arc<FileHandle>,
-    pub(crate) chosen: Vec<RowRange>,
+    pub(crate) ranges: Vec<RowRange>,
     pub rows: u64,
 }
 
 impl FilePart {
     /// Selects only these rows of one series.
-    pub(crate) fn new(file: Arc<FileHandle>, chosen: RowRange) -> Self {
+    pub(crate) fn new(file: Arc<FileHandle>, range: RowRange) -> Self {
         Self {
             file,
-            rows: chosen.rows,
-            chosen: vec![chosen],
+            rows: range.rows,
+            ranges: vec![range],
         }
     }
 
-    pub(crate) fn push(&mut self, chosen: RowRange) {
-        self.rows += chosen.rows;
-        self.chosen.push(chosen);
+    pub(crate) fn push(&mut self, range: RowRange) {
+        self.rows += range.rows;
+        self.ranges.push(range);
     }
 
     /// The number of series in the part.
     #[must_use]
-    pub fn series(&self) -> usize {
-        self.chosen.chunk_by(|a, b| a.series == b.series).count()
+    pub fn series_count(&self) -> usize {
+        self.ranges.chunk_by(|a, b| a.series == b.series).count()
     }
 
     /// The series in the order of their rows, each with its number of rows.
     pub fn series_rows(&self) -> impl Iterator<Item = (SeriesId, u64)> + '_ {
-        let by_series = self.chosen.chunk_by(|a, b| a.series == b.series);
-        by_series.map(|of| (of[0].series, of.iter().map(|chosen| chosen.rows).sum()))
+        let by_series = self.ranges.chunk_by(|a, b| a.series == b.series);
+        by_series.map(|ranges| {
+            (
+                ranges[0].series,
+                ranges.iter().map(|range| range.rows).sum(),
+            )
+        })
     }
 
     /// The first `rows` rows of each series, or the last. The footer contains the time of a single one if all rows of
     /// the series are in the time of the query.
     #[must_use]
-    pub fn ends(&self, last: bool, rows: u64) -> FilePart {
-        let mut chosen = Vec::new();
-        for of_series in self.chosen.chunk_by(|a, b| a.series == b.series) {
-            let start = chosen.len();
-            let mut left = rows;
+    pub fn first_or_last_rows(&self, from_end: bool, rows: u64) -> FilePart {
+        let mut ranges = Vec::new();
+        for series_ranges in self.ranges.chunk_by(|a, b| a.series == b.series) {
+            let start = ranges.len();
+            let mut remaining = rows;
             let mut take = |range: &RowRange| {
-                let taken = range.rows.min(left);
-                left -= taken;
-                if taken > 0 {
-                    chosen.push(end_of(range, last, taken));
+                let count = range.rows.min(remaining);
+                remaining -= count;
+                if count > 0 {
+                    ranges.push(first_or_last_rows(range, from_end, count));
                 }
             };
-            match last {
-                true => of_series.iter().rev().for_each(&mut take),
-                false => of_series.iter().for_each(&mut take),
+            match from_end {
+                true => series_ranges.iter().rev().for_each(&mut take),
+                false => series_ranges.iter().for_each(&mut take),
             }
-            if last {
-                chosen[start..].reverse();
+            if from_end {
+                ranges[start..].reverse();
             }
         }
-        self.with(chosen)
+        self.with_ranges(ranges)
     }
 
     /// The rows of some of its series.
     #[must_use]
-    pub fn of(&self, series: &SeriesSet) -> FilePart {
-        let own = self.chosen.iter();
-        let chosen = own.filter(|chosen| series.contains(chosen.series));
-        self.with(chosen.copied().collect())
+    pub fn for_series(&self, series: &SeriesSet) -> FilePart {
+        let ranges = self.ranges.iter();
+        let selected = ranges.filter(|range| series.contains(range.series));
+        self.with_ranges(selected.copied().collect())
     }
 
     /// Returns true if all rows are in the time of the query, so that reading returns each of them.
     #[must_use]
-    pub fn is_within(&self) -> bool {
-        self.chosen.iter().all(|chosen| chosen.times.is_some())
+    pub fn is_within_time_range(&self) -> bool {
+        self.ranges.iter().all(|range| range.times.is_some())
     }
 
-    /// Selects some of the rows: `places` are their ascending positions in the part, and `times` the times of all its
+    /// Selects some of the rows: `positions` are their ascending positions in the part, and `times` the times of all its
     /// rows.
     #[must_use]
-    pub fn rows_at(&self, places: &[u32], times: &[i64]) -> FilePart {
-        let mut chosen: Vec<RowRange> = Vec::new();
-        let (mut own, mut begins) = (self.chosen.iter(), 0);
-        let mut current = own.next();
-        for place in places.iter().map(|place| *place as usize) {
+    pub fn rows_at(&self, positions: &[u32], times: &[i64]) -> FilePart {
+        let mut selected: Vec<RowRange> = Vec::new();
+        let (mut ranges, mut range_start) = (self.ranges.iter(), 0);
+        let mut current = ranges.next();
+        for position in positions.iter().map(|position| *position as usize) {
             while let Some(range) = current
-                && place >= begins + range.rows as usize
+                && position >= range_start + range.rows as usize
             {
-                begins += range.rows as usize;
-                current = own.next();
+                range_start += range.rows as usize;
+                current = ranges.next();
             }
             let Some(range) = current else {
                 break;
             };
-            let row = range.first_row + (place - begins) as u64;
-            match chosen.last_mut() {
+            let row = range.first_row + (position - range_start) as u64;
+            match selected.last_mut() {
                 Some(last) if last.series == range.series && last.first_row + last.rows == row => {
                     last.rows += 1;
-                    last.times = last.times.map(|(first, _)| (first, times[place]));
+                    last.times = last.times.map(|(first, _)| (first, times[position]));
                 }
-                _ => chosen.push(RowRange {
+                _ => selected.push(RowRange {
                     series: range.series,
                     first_row: row,
                     rows: 1,
-                    times: Some((times[place], times[place])),
+                    times: Some((times[position], times[position])),
                 }),
             }
         }
-        self.with(chosen)
+        self.with_ranges(selected)
     }
 
-    fn with(&self, chosen: Vec<RowRange>) -> FilePart {
+    fn with_ranges(&self, ranges: Vec<RowRange>) -> FilePart {
         FilePart {
             file: self.file.clone(),
-            rows: chosen.iter().map(|chosen| chosen.rows).sum(),
-            chosen,
+            rows: ranges.iter().map(|range| range.rows).sum(),
+            ranges,
         }
     }
 
     /// Separates the series that can be counted without reading them: all their rows are in the time of the query and
     /// in none of the `windows`. Returns these with their row counts, and the remaining rows.
     #[must_use]
-    pub fn counted(&self, windows: &[(i64, i64)]) -> (Vec<(SeriesId, u64)>, Option<FilePart>) {
-        let mut counted = Vec::new();
+    pub fn split_countable(
+        &self,
+        windows: &[(i64, i64)],
+    ) -> (Vec<(SeriesId, u64)>, Option<FilePart>) {
+        let mut counts = Vec::new();
         let mut rest: Option<FilePart> = None;
-        let is_met = |first: i64, last: i64| {
-            let met = |(from, to): &(i64, i64)| *from <= last && first <= *to;
-            windows.iter().any(met)
+        let overlaps_window = |first: i64, last: i64| {
+            let overlaps = |(from, to): &(i64, i64)| *from <= last && first <= *to;
+            windows.iter().any(overlaps)
         };
-        for chosen in &self.chosen {
-            match (chosen.times, &mut rest) {
-                (Some((first, last)), _) if !is_met(first, last) => {
-                    counted.push((chosen.series, chosen.rows));
+        for range in &self.ranges {
+            match (range.times, &mut rest) {
+                (Some((first, last)), _) if !overlaps_window(first, last) => {
+                    counts.push((range.series, range.rows));
                 }
-                (_, Some(rest)) => rest.push(*chosen),
-                (_, none) => *none = Some(FilePart::new(self.file.clone(), *chosen)),
+                (_, Some(rest)) => rest.push(*range),
+                (_, slot) => *slot = Some(FilePart::new(self.file.clone(), *range)),
             }
         }
-        (counted, rest)
+        (counts, rest)
     }
 }
 
 /// The first or the last `rows` rows of a range.
-fn end_of(range: &RowRange, last: bool, rows: u64) -> RowRange {
-    let times = match (range.times, last) {
+fn first_or_last_rows(range: &RowRange, from_end: bool, rows: u64) -> RowRange {
+    let times = match (range.times, from_end) {
         (times, _) if rows == range.rows => times,
         (Some((_, time)), true) if rows == 1 => Some((time, time)),
         (Some((time, _)), false) if rows == 1 => Some((time, time)),
         _ => None,
     };
-    let skipped = if last { range.rows - rows } else { 0 };
+    let skipped = if from_end { range.rows - rows } else { 0 };
     RowRange {
         series: range.series,
         first_row: range.first_row + skipped,
@@ -184,43 +192,43 @@ impl ReadView {
     /// # Errors
     /// When the file is missing or damaged.
     pub fn read_file(&self, file: &FileEntry, columns: &[ColumnId]) -> Result<Rows> {
-        let (footer, chosen) = self.rows_in_file(file, self.time)?;
-        self.read_ranges(file, &footer, &chosen, columns)
+        let (footer, ranges) = self.rows_in_file(file, self.time)?;
+        self.read_ranges(file, &footer, &ranges, columns)
     }
 
     fn read_ranges(
         &self,
         file: &FileEntry,
         footer: &Footer,
-        chosen: &[RowRange],
+        ranges: &[RowRange],
         columns: &[ColumnId],
     ) -> Result<Rows> {
-        let wanted = self.in_file(file, &self.retyped.sources_of(columns));
+        let projection = self.file_projection(file, &self.retyped.source_columns(columns));
         // Versions decide between the values of one field in several types.
-        let is_wanted = |column| wanted.iter().any(|(id, _)| *id == column);
-        let reading = if self.retyped.has_competing(is_wanted) {
-            Reading::Versions
+        let is_projected = |column| projection.iter().any(|(id, _)| *id == column);
+        let mode = if self.retyped.has_competing_columns(is_projected) {
+            ReadMode::WithVersions
         } else {
-            Reading::Values
+            ReadMode::ValuesOnly
         };
         let rows = self
             .data
-            .read(file, footer, &wanted, (chosen, self.time), reading)?;
+            .read(file, footer, &projection, (ranges, self.time), mode)?;
         Ok(self.retyped.resolve(rows, columns))
     }
 
-    /// The selected rows of a file, split into parts of about `rows_max` rows that can be
+    /// The selected rows of a file, split into parts of about `max_rows` rows that can be
     /// read one by one.
     ///
     /// # Errors
     /// When the file is missing or damaged.
-    pub fn file_parts(&self, file: &Arc<FileHandle>, rows_max: u64) -> Result<Vec<FilePart>> {
-        let (_, chosen) = self.rows_in_file(file, self.time)?;
+    pub fn file_parts(&self, file: &Arc<FileHandle>, max_rows: u64) -> Result<Vec<FilePart>> {
+        let (_, ranges) = self.rows_in_file(file, self.time)?;
         let mut parts: Vec<FilePart> = Vec::new();
-        for chosen in chosen {
+        for range in ranges {
             match parts.last_mut() {
-                Some(part) if part.rows + chosen.rows <= rows_max => part.push(chosen),
-                _ => parts.push(FilePart::new(file.clone(), chosen)),
+                Some(part) if part.rows + range.rows <= max_rows => part.push(range),
+                _ => parts.push(FilePart::new(file.clone(), range)),
             }
         }
         Ok(parts)
@@ -232,20 +240,20 @@ impl ReadView {
     /// When the file is missing or damaged.
     pub fn read_part(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
         let footer = self.data.footer(&part.file)?;
-        self.read_ranges(&part.file, &footer, &part.chosen, columns)
+        self.read_ranges(&part.file, &footer, &part.ranges, columns)
     }
 
     /// As [`ReadView::read_part`], for stored columns, with the versions that merging needs.
     pub(crate) fn read_part_to_merge(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
         let footer = self.data.footer(&part.file)?;
-        let (file, wanted) = (&part.file, self.in_file(&part.file, columns));
+        let (file, projection) = (&part.file, self.file_projection(&part.file, columns));
         let data = &self.data;
         data.read(
             file,
             &footer,
-            &wanted,
-            (&part.chosen, self.time),
-            Reading::Versions,
+            &projection,
+            (&part.ranges, self.time),
+            ReadMode::WithVersions,
         )
     }
 
@@ -253,9 +261,9 @@ impl ReadView {
     ///
     /// # Errors
     /// When the file is missing or damaged.
-    pub fn presence(&self, part: &FilePart, column: ColumnId) -> Result<Presence> {
+    pub fn presence(&self, part: &FilePart, column: ColumnId) -> Result<ColumnPresence> {
         if self.needs_cast(&part.file, &[column]) {
-            return Ok(Presence::Some);
+            return Ok(ColumnPresence::Some);
         }
         let footer = self.data.footer(&part.file)?;
         let definition = &self.columns[column as usize];
@@ -263,18 +271,18 @@ impl ReadView {
         let mut tags = part.file.tag_keys.iter();
         let is_field = footer.leaf(&definition.physical).is_some()
             && !tags.any(|key| part.file.tag_column(key) == definition.physical);
-        if !is_field || self.has_dropped(&part.file, &definition.name) {
-            return Ok(Presence::None);
+        if !is_field || self.is_field_dropped(&part.file, &definition.name) {
+            return Ok(ColumnPresence::None);
         }
-        Ok(match is_complete(&footer, &definition.physical) {
-            Some(true) => Presence::All,
-            _ => Presence::Some,
+        Ok(match has_no_nulls(&footer, &definition.physical) {
+            Some(true) => ColumnPresence::All,
+            _ => ColumnPresence::Some,
         })
     }
 }
 
 /// Returns true if every row of a file has a value of the column; `None` if the footer does not say.
-pub(crate) fn is_complete(footer: &Footer, name: &str) -> Option<bool> {
+pub(crate) fn has_no_nulls(footer: &Footer, name: &str) -> Option<bool> {
     let metadata = footer.metadata.metadata();
     let leaf = footer.leaf(name)?;
     let nulls = metadata.row_groups().iter().map(|group| {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::error::Result;
 use crate::files::FileHandle;
-use crate::memtable::run::series_rows_of;
+use crate::memtable::run::iter_series_rows;
 use crate::parquet::PAGE_ROWS;
 use crate::parquet::read::RowRange;
 use crate::read::file_part::FilePart;
@@ -18,9 +18,9 @@ use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 
 /// The maximum number of rows of one series, since a series is read as a whole.
-const SERIES_ROWS_MAX: u64 = 1 << 20;
+const MAX_SERIES_ROWS: u64 = 1 << 20;
 /// The maximum number of parts that may read the same page for different series.
-const SHARED_PARTS_MAX: u64 = 4;
+const MAX_PARTS_PER_PAGE: u64 = 4;
 
 /// Some series of overlapping sources.
 #[derive(Debug, Clone)]
@@ -54,11 +54,11 @@ struct OverlapGroup {
 }
 
 /// The rows of a series in one of the files of a group.
-struct Found {
+struct FileRowRange {
     /// The position of the series in the order of reading.
-    place: u32,
+    rank: u32,
     file: u32,
-    chosen: RowRange,
+    range: RowRange,
 }
 
 impl ReadView {
@@ -71,30 +71,30 @@ impl ReadView {
 
     /// A plan that reads every file and every window on its own.
     #[must_use]
-    pub fn apart(&self) -> ReadPlan {
+    pub fn separate_read_plan(&self) -> ReadPlan {
         let files = self.files.iter();
-        let read = files.filter(|file| !self.is_merged(file.min_time, file.max_time));
+        let unmerged = files.filter(|file| !self.is_merged(file.min_time, file.max_time));
         ReadPlan {
-            files: read.cloned().collect(),
+            files: unmerged.cloned().collect(),
             windows: self.windows.clone(),
             ..ReadPlan::default()
         }
     }
 
-    /// Splits the rows that are read from files into parts of about `rows_max` rows.
+    /// Splits the rows that are read from files into parts of about `max_rows` rows.
     ///
     /// # Errors
     /// When a file is missing or damaged.
-    pub fn read_plan(&self, rows_max: u64) -> Result<ReadPlan> {
-        let (groups, alone) = self.overlap_groups();
+    pub fn read_plan(&self, max_rows: u64) -> Result<ReadPlan> {
+        let (groups, isolated_files) = self.overlap_groups();
         let mut plan = ReadPlan {
-            files: alone,
+            files: isolated_files,
             ..ReadPlan::default()
         };
         for group in groups {
             match group.files.is_empty() {
                 true => plan.windows.extend(group.windows),
-                false => self.add_group(group, rows_max, &mut plan)?,
+                false => self.add_group(group, max_rows, &mut plan)?,
             }
         }
         Ok(plan)
@@ -102,8 +102,8 @@ impl ReadView {
 
     /// The windows with the files that overlap them, and the files that overlap none.
     fn overlap_groups(&self) -> (Vec<OverlapGroup>, Vec<Arc<FileHandle>>) {
-        let mut met = Vec::new();
-        let mut alone = Vec::new();
+        let mut overlapping = Vec::new();
+        let mut isolated_files = Vec::new();
         for file in &self.files {
             let from = self
                 .windows
@@ -112,40 +112,42 @@ impl ReadView {
                 .windows
                 .partition_point(|window| window.0 <= file.max_time);
             if from < to {
-                met.push((from, to, file));
+                overlapping.push((from, to, file));
             } else {
-                alone.push(file.clone());
+                isolated_files.push(file.clone());
             }
         }
-        met.sort_unstable_by_key(|(from, to, _)| (*from, *to));
-        let mut met = met.into_iter().peekable();
+        overlapping.sort_unstable_by_key(|(from, to, _)| (*from, *to));
+        let mut overlapping = overlapping.into_iter().peekable();
         let mut groups = Vec::new();
         let mut next = 0;
         while next < self.windows.len() {
             let first = next;
             next += 1;
             let mut group = OverlapGroup::default();
-            while let Some((_, to, file)) = met.next_if(|(from, _, _)| *from < next) {
+            while let Some((_, to, file)) = overlapping.next_if(|(from, _, _)| *from < next) {
                 next = next.max(to);
                 group.files.push(file.clone());
             }
             group.windows = self.windows[first..next].to_vec();
             groups.push(group);
         }
-        (groups, alone)
+        (groups, isolated_files)
     }
 
-    fn add_group(&self, group: OverlapGroup, rows_max: u64, plan: &mut ReadPlan) -> Result<()> {
+    fn add_group(&self, group: OverlapGroup, max_rows: u64, plan: &mut ReadPlan) -> Result<()> {
         let OverlapGroup { windows, mut files } = group;
         // Series are read in the order of the largest file, which contains most of them.
         files.sort_unstable_by_key(|file| (Reverse(file.rows), file.id));
-        let (series, found) = self.found_in(&files)?;
-        let of_series = || found.chunk_by(|a, b| a.place == b.place);
-        let rows = |found: &[Found]| found.iter().map(|found| found.chosen.rows).sum::<u64>();
+        let (series, entries) = self.collect_row_ranges(&files)?;
+        let by_series = || entries.chunk_by(|a, b| a.rank == b.rank);
+        let count_rows =
+            |entries: &[FileRowRange]| entries.iter().map(|entry| entry.range.rows).sum::<u64>();
         // With many small files, each part would read pages for only a few of their rows.
-        let parts = rows(&found) / rows_max.max(1);
-        let wastes = parts > SHARED_PARTS_MAX && rows_max / (files.len() as u64) < PAGE_ROWS as u64;
-        if wastes || of_series().any(|found| rows(found) > SERIES_ROWS_MAX) {
+        let part_count = count_rows(&entries) / max_rows.max(1);
+        let is_wasteful =
+            part_count > MAX_PARTS_PER_PAGE && max_rows / (files.len() as u64) < PAGE_ROWS as u64;
+        if is_wasteful || by_series().any(|entries| count_rows(entries) > MAX_SERIES_ROWS) {
             files.retain(|file| !self.is_merged(file.min_time, file.max_time));
             plan.files.extend(files);
             plan.windows.extend(windows);
@@ -153,31 +155,31 @@ impl ReadView {
         }
         let run_rows: u64 = windows
             .iter()
-            .map(|window| self.rows_of_runs(*window))
+            .map(|window| self.estimate_runs_rows(*window))
             .sum();
-        let run_rows_each = run_rows / series.len().max(1);
+        let run_rows_per_series = run_rows / series.len().max(1);
         plan.run_rows += run_rows;
-        let (mut start, mut end, mut held) = (0, 0, 0);
-        for series in of_series() {
-            let more = rows(series) + run_rows_each;
-            if held > 0 && held + more > rows_max {
-                let part = part_of(&found[start..end], &files, &windows);
+        let (mut start, mut end, mut part_rows) = (0, 0, 0);
+        for series in by_series() {
+            let series_row_count = count_rows(series) + run_rows_per_series;
+            if part_rows > 0 && part_rows + series_row_count > max_rows {
+                let part = build_merge_part(&entries[start..end], &files, &windows);
                 plan.parts.push(part);
-                (start, held) = (end, 0);
+                (start, part_rows) = (end, 0);
             }
             end += series.len();
-            held += more;
+            part_rows += series_row_count;
         }
         if start < end {
-            let part = part_of(&found[start..end], &files, &windows);
+            let part = build_merge_part(&entries[start..end], &files, &windows);
             plan.parts.push(part);
         }
-        let others = self.series() - series;
-        if run_rows > 0 && !others.is_empty() {
-            let slices = self.slices_of(&windows).into_iter();
+        let run_only_series = self.series() - series;
+        if run_rows > 0 && !run_only_series.is_empty() {
+            let slices = self.split_windows(&windows).into_iter();
             plan.parts.extend(slices.map(|slice| MergePart {
                 files: Vec::new(),
-                series: others.clone(),
+                series: run_only_series.clone(),
                 windows: vec![slice],
                 rows: 0,
             }));
@@ -186,28 +188,31 @@ impl ReadView {
     }
 
     /// The series of some files, and the rows of each in the order of reading.
-    fn found_in(&self, files: &[Arc<FileHandle>]) -> Result<(SeriesSet, Vec<Found>)> {
-        let mut places: HashMap<SeriesId, u32> = HashMap::new();
-        let mut found = Vec::new();
-        for (number, file) in files.iter().enumerate() {
-            let (_, chosen) = self.rows_in_file(file, self.time)?;
-            for chosen in chosen {
-                let next = places.len() as u32;
-                found.push(Found {
-                    place: *places.entry(chosen.series).or_insert(next),
-                    file: number as u32,
-                    chosen,
+    fn collect_row_ranges(
+        &self,
+        files: &[Arc<FileHandle>],
+    ) -> Result<(SeriesSet, Vec<FileRowRange>)> {
+        let mut ranks: HashMap<SeriesId, u32> = HashMap::new();
+        let mut entries = Vec::new();
+        for (file_index, file) in files.iter().enumerate() {
+            let (_, ranges) = self.rows_in_file(file, self.time)?;
+            for range in ranges {
+                let next_rank = ranks.len() as u32;
+                entries.push(FileRowRange {
+                    rank: *ranks.entry(range.series).or_insert(next_rank),
+                    file: file_index as u32,
+                    range,
                 });
             }
         }
-        found.sort_unstable_by_key(|found| (found.place, found.file));
-        Ok((places.into_keys().collect(), found))
+        entries.sort_unstable_by_key(|entry| (entry.rank, entry.file));
+        Ok((ranks.into_keys().collect(), entries))
     }
 
     /// The approximate number of rows of runs within a slice of time.
-    pub(crate) fn rows_of_runs(&self, slice: (i64, i64)) -> u64 {
+    pub(crate) fn estimate_runs_rows(&self, slice: (i64, i64)) -> u64 {
         let runs = self.runs.iter();
-        runs.map(|run| self.rows_of_run(run, slice)).sum()
+        runs.map(|run| self.estimate_run_rows(run, slice)).sum()
     }
 
     /// The rows of a part in the view's time, each once: unchanged outside of the windows, and merged inside.
@@ -216,40 +221,41 @@ impl ReadView {
     /// When a file is missing or damaged.
     pub fn read_merge_part(&self, part: &MergePart, columns: &[ColumnId]) -> Result<Vec<Rows>> {
         let requested = columns;
-        let columns = &self.retyped.sources_of(requested);
-        let (mut apart, mut shared) = (Vec::new(), Vec::new());
+        let columns = &self.retyped.source_columns(requested);
+        let (mut results, mut to_merge) = (Vec::new(), Vec::new());
         for file in &part.files {
             let rows = self.read_part_to_merge(file, columns)?;
             let inside = ranges_within(&rows, &part.windows);
             if !inside.is_empty() {
-                shared.push(rows.ranges(&inside, None));
+                to_merge.push(rows.take_ranges(&inside, None));
             }
-            apart.push(self.outside_windows(rows));
+            results.push(self.outside_windows(rows));
         }
         let runs = self.runs.iter();
-        for run in runs.filter(|run| meets(&part.windows, run.min_time, run.max_time)) {
+        for run in runs.filter(|run| overlaps_any_window(&part.windows, run.min_time, run.max_time))
+        {
             let mut ranges = Vec::new();
-            for of in run.series_rows(Some(&part.series)) {
-                of.within(&run.rows, &part.windows, &mut |range| {
+            for series_rows in run.series_rows(Some(&part.series)) {
+                series_rows.visit_time_ranges(&run.rows, &part.windows, &mut |range| {
                     push_range(&mut ranges, range);
                 });
             }
-            shared.push(run.rows.ranges(&ranges, Some(columns)));
+            to_merge.push(run.rows.take_ranges(&ranges, Some(columns)));
         }
-        let sources: Vec<&Rows> = shared.iter().filter(|rows| !rows.is_empty()).collect();
+        let sources: Vec<&Rows> = to_merge.iter().filter(|rows| !rows.is_empty()).collect();
         if !sources.is_empty() {
-            apart.push(merge(
+            results.push(merge(
                 &sources,
                 &MergeOptions {
                     ranks: None,
                     columns: Some(columns),
                     time: self.time,
-                    hide: &self.tombstones,
+                    tombstones: &self.tombstones,
                 },
             ));
         }
-        apart.retain(|rows| !rows.is_empty());
-        Ok(apart
+        results.retain(|rows| !rows.is_empty());
+        Ok(results
             .into_iter()
             .map(|rows| self.retyped.resolve(rows, requested))
             .collect())
@@ -258,35 +264,39 @@ impl ReadView {
     /// Keeps the rows, given in ranges of one series, that are in the view's time and in no window.
     #[must_use]
     pub fn outside_windows(&self, rows: Rows) -> Rows {
-        match ranges_within(&rows, &self.outside()).as_slice() {
-            [all] if *all == (0..rows.len()) => rows,
-            ranges => rows.ranges(ranges, None),
+        match ranges_within(&rows, &self.unmerged_ranges()).as_slice() {
+            [range] if *range == (0..rows.len()) => rows,
+            ranges => rows.take_ranges(ranges, None),
         }
     }
 }
 
 /// The part that consists of the rows of some consecutive series.
-fn part_of(found: &[Found], files: &[Arc<FileHandle>], windows: &[(i64, i64)]) -> MergePart {
-    let mut by_row: Vec<&Found> = found.iter().collect();
-    by_row.sort_unstable_by_key(|found| (found.file, found.chosen.first_row));
-    let of_file = |found: &[&Found]| {
-        let file = files[found[0].file as usize].clone();
-        let mut part = FilePart::new(file, found[0].chosen);
-        for other in &found[1..] {
-            part.push(other.chosen);
+fn build_merge_part(
+    entries: &[FileRowRange],
+    files: &[Arc<FileHandle>],
+    windows: &[(i64, i64)],
+) -> MergePart {
+    let mut by_row: Vec<&FileRowRange> = entries.iter().collect();
+    by_row.sort_unstable_by_key(|entry| (entry.file, entry.range.first_row));
+    let file_part = |group: &[&FileRowRange]| {
+        let file = files[group[0].file as usize].clone();
+        let mut part = FilePart::new(file, group[0].range);
+        for other in &group[1..] {
+            part.push(other.range);
         }
         part
     };
-    let files = by_row.chunk_by(|a, b| a.file == b.file).map(of_file);
+    let files = by_row.chunk_by(|a, b| a.file == b.file).map(file_part);
     MergePart {
         files: files.collect(),
-        series: found.iter().map(|found| found.chosen.series).collect(),
+        series: entries.iter().map(|entry| entry.range.series).collect(),
         windows: windows.to_vec(),
-        rows: found.iter().map(|found| found.chosen.rows).sum(),
+        rows: entries.iter().map(|entry| entry.range.rows).sum(),
     }
 }
 
-fn meets(windows: &[(i64, i64)], min_time: i64, max_time: i64) -> bool {
+fn overlaps_any_window(windows: &[(i64, i64)], min_time: i64, max_time: i64) -> bool {
     let from = windows.partition_point(|window| window.1 < min_time);
     windows.get(from).is_some_and(|window| window.0 <= max_time)
 }
@@ -294,8 +304,8 @@ fn meets(windows: &[(i64, i64)], min_time: i64, max_time: i64) -> bool {
 /// The rows whose times are in one of the ranges of time.
 fn ranges_within(rows: &Rows, times: &[(i64, i64)]) -> Vec<std::ops::Range<usize>> {
     let mut ranges = Vec::new();
-    for of in series_rows_of(rows) {
-        of.within(rows, times, &mut |range| push_range(&mut ranges, range));
+    for series_rows in iter_series_rows(rows) {
+        series_rows.visit_time_ranges(rows, times, &mut |range| push_range(&mut ranges, range));
     }
     ranges
 }

@@ -7,49 +7,51 @@ use crate::memtable::run::SortedRun;
 use crate::table::tombstone::ResolvedTombstone;
 
 /// The maximum number of windows; further ones are joined.
-const WINDOWS_MAX: usize = 16;
+const MAX_WINDOWS: usize = 16;
 
 /// The times in which sources overlap.
-pub fn overlaps_of(
+pub fn source_overlaps(
     files: &[Arc<FileHandle>],
     runs: &[SortedRun],
     time: (i64, i64),
 ) -> Vec<(i64, i64)> {
-    let of_files = files.iter().map(|file| (file.min_time, file.max_time));
-    let of_runs = runs.iter().map(|run| (run.min_time, run.max_time));
-    let sources: Vec<(i64, i64)> = of_files.chain(of_runs).collect();
-    within(overlaps(&sources), time)
+    let file_ranges = files.iter().map(|file| (file.min_time, file.max_time));
+    let run_ranges = runs.iter().map(|run| (run.min_time, run.max_time));
+    let sources: Vec<(i64, i64)> = file_ranges.chain(run_ranges).collect();
+    clip_and_join(overlaps(&sources), time)
 }
 
-/// The times in which a tombstone applies to a source, together with the `further` ones.
-pub fn windows_of<'a>(
-    stones: impl Iterator<Item = &'a ResolvedTombstone>,
+/// The times in which a tombstone applies to a source, together with the `extra_windows` ones.
+pub fn merge_windows<'a>(
+    tombstones: impl Iterator<Item = &'a ResolvedTombstone>,
     files: &[Arc<FileHandle>],
     runs: &[SortedRun],
-    further: impl Iterator<Item = (i64, i64)>,
+    extra_windows: impl Iterator<Item = (i64, i64)>,
     time: (i64, i64),
 ) -> Vec<(i64, i64)> {
-    let mut windows: Vec<(i64, i64)> = further.collect();
-    for held in stones {
+    let mut windows: Vec<(i64, i64)> = extra_windows.collect();
+    for resolved in tombstones {
         // Readers leave out columns of fields that were dropped after everything in a file.
-        let is_whole = |file: &FileHandle| {
-            held.stone.fields().is_some() && held.stone.hides_versions(file.versions())
+        let drops_whole_column = |file: &FileHandle| {
+            resolved.definition.fields().is_some()
+                && resolved.definition.hides_versions(file.versions())
         };
-        let of_files = files.iter();
-        let of_files = of_files.filter(|file| held.concerns_file(file) && !is_whole(file));
-        let of_files = of_files.map(|file| (file.min_time, file.max_time));
-        let of_runs = runs.iter().filter(|run| held.concerns_run(run));
-        let of_runs = of_runs.map(|run| (run.min_time, run.max_time));
-        let stone = &held.stone.tombstone;
-        for (min, max) in of_files.chain(of_runs) {
-            windows.push((stone.min_time.max(min), stone.max_time.min(max)));
+        let file_ranges = files.iter();
+        let file_ranges =
+            file_ranges.filter(|file| resolved.applies_to_file(file) && !drops_whole_column(file));
+        let file_ranges = file_ranges.map(|file| (file.min_time, file.max_time));
+        let run_ranges = runs.iter().filter(|run| resolved.applies_to_run(run));
+        let run_ranges = run_ranges.map(|run| (run.min_time, run.max_time));
+        let tombstone = &resolved.definition.tombstone;
+        for (min, max) in file_ranges.chain(run_ranges) {
+            windows.push((tombstone.min_time.max(min), tombstone.max_time.min(max)));
         }
     }
-    within(windows, time)
+    clip_and_join(windows, time)
 }
 
 /// The parts of windows within a range of time, joined.
-fn within(windows: Vec<(i64, i64)>, time: (i64, i64)) -> Vec<(i64, i64)> {
+fn clip_and_join(windows: Vec<(i64, i64)>, time: (i64, i64)) -> Vec<(i64, i64)> {
     let clipped = windows
         .into_iter()
         .map(|(from, to)| (from.max(time.0), to.min(time.1)))
@@ -62,17 +64,17 @@ fn overlaps(sources: &[(i64, i64)]) -> Vec<(i64, i64)> {
     let mut sorted = sources.to_vec();
     sorted.sort_unstable();
     let mut windows = Vec::new();
-    let mut reach = i64::MIN;
-    for (at, (min, max)) in sorted.into_iter().enumerate() {
-        if at > 0 && min <= reach {
-            windows.push((min, max.min(reach)));
+    let mut max_end = i64::MIN;
+    for (index, (min, max)) in sorted.into_iter().enumerate() {
+        if index > 0 && min <= max_end {
+            windows.push((min, max.min(max_end)));
         }
-        reach = if at == 0 { max } else { reach.max(max) };
+        max_end = if index == 0 { max } else { max_end.max(max) };
     }
     windows
 }
 
-/// Sorted and disjoint ranges, at most [`WINDOWS_MAX`] of them.
+/// Sorted and disjoint ranges, at most [`MAX_WINDOWS`] of them.
 fn join(mut windows: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
     windows.sort_unstable();
     let mut joined: Vec<(i64, i64)> = Vec::new();
@@ -82,9 +84,11 @@ fn join(mut windows: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
             _ => joined.push((from, to)),
         }
     }
-    while joined.len() > WINDOWS_MAX {
-        let gap = |at: usize| i128::from(joined[at + 1].0) - i128::from(joined[at].1);
-        let nearest = (0..joined.len() - 1).min_by_key(|at| gap(*at)).unwrap_or(0);
+    while joined.len() > MAX_WINDOWS {
+        let gap = |index: usize| i128::from(joined[index + 1].0) - i128::from(joined[index].1);
+        let nearest = (0..joined.len() - 1)
+            .min_by_key(|index| gap(*index))
+            .unwrap_or(0);
         joined[nearest].1 = joined[nearest + 1].1;
         joined.remove(nearest + 1);
     }
@@ -92,9 +96,9 @@ fn join(mut windows: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
 }
 
 /// Splits a range of time into slices of equal length; the last one may be shorter.
-pub fn even_slices((low, high): (i64, i64), pieces: u64) -> Vec<(i64, i64)> {
+pub fn even_slices((low, high): (i64, i64), count: u64) -> Vec<(i64, i64)> {
     let span = i128::from(high) - i128::from(low) + 1;
-    let step = (span / i128::from(pieces.max(1))).max(1);
+    let step = (span / i128::from(count.max(1))).max(1);
     let mut slices = Vec::new();
     let mut from = i128::from(low);
     while from <= i128::from(high) {
@@ -110,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_times_that_two_sources_share_are_windows() {
+    fn overlaps_cover_only_shared_time_ranges() {
         assert!(overlaps(&[(0, 9), (10, 19)]).is_empty());
         assert_eq!(overlaps(&[(0, 10), (10, 19)]), [(10, 10)]);
         assert_eq!(
@@ -120,10 +124,10 @@ mod tests {
     }
 
     #[test]
-    fn many_windows_become_few_and_lose_nothing() {
+    fn excess_windows_are_joined_without_losing_coverage() {
         let windows: Vec<(i64, i64)> = (0..100).map(|i| (i * 10, i * 10 + i % 3)).collect();
         let joined = join(windows.clone());
-        assert!(joined.len() <= WINDOWS_MAX);
+        assert!(joined.len() <= MAX_WINDOWS);
         for (from, to) in windows {
             assert!(joined.iter().any(|(a, b)| *a <= from && to <= *b));
         }

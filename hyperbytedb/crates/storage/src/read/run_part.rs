@@ -40,52 +40,56 @@ impl RunPart {
     /// The selected rows alone, with the given columns.
     #[must_use]
     pub fn read(&self, columns: &[ColumnId]) -> Rows {
-        self.run.rows.ranges(&self.ranges, Some(columns))
+        self.run.rows.take_ranges(&self.ranges, Some(columns))
     }
 
     /// The series in the order of their rows, each with its number of rows.
     #[must_use]
     pub fn series_rows(&self) -> Vec<(SeriesId, u64)> {
-        let mut all: Vec<(SeriesId, u64)> = Vec::new();
+        let mut counts: Vec<(SeriesId, u64)> = Vec::new();
         for (series, rows) in self.by_series() {
-            match all.last_mut() {
+            match counts.last_mut() {
                 // A series may have several ranges if rows in between are not selected.
-                Some((before, count)) if *before == series => *count += rows.len() as u64,
-                _ => all.push((series, rows.len() as u64)),
+                Some((previous, count)) if *previous == series => *count += rows.len() as u64,
+                _ => counts.push((series, rows.len() as u64)),
             }
         }
-        all
+        counts
     }
 
     /// The first `rows` rows of each series, or the last.
     #[must_use]
-    pub fn ends(&self, last: bool, rows: u64) -> RunPart {
-        let mut ends = Self::new(&self.run);
+    pub fn first_or_last_rows(&self, from_end: bool, rows: u64) -> RunPart {
+        let mut part = Self::new(&self.run);
         let mut by_series = self.by_series();
-        for (_, all) in self.series_rows() {
-            let mut skipped = if last { all.saturating_sub(rows) } else { 0 };
-            let mut left = rows.min(all);
+        for (_, total) in self.series_rows() {
+            let mut to_skip = if from_end {
+                total.saturating_sub(rows)
+            } else {
+                0
+            };
+            let mut remaining = rows.min(total);
             let mut seen = 0;
-            while seen < all
+            while seen < total
                 && let Some((_, range)) = by_series.next()
             {
                 seen += range.len() as u64;
-                let skip = skipped.min(range.len() as u64);
-                let taken = left.min(range.len() as u64 - skip);
-                (skipped, left) = (skipped - skip, left - taken);
+                let skip = to_skip.min(range.len() as u64);
+                let count = remaining.min(range.len() as u64 - skip);
+                (to_skip, remaining) = (to_skip - skip, remaining - count);
                 let start = range.start + skip as usize;
-                ends.push(start..start + taken as usize);
+                part.push(start..start + count as usize);
             }
         }
-        ends
+        part
     }
 
     /// The rows of some of its series.
     #[must_use]
-    pub fn of(&self, series: &SeriesSet) -> RunPart {
+    pub fn for_series(&self, series: &SeriesSet) -> RunPart {
         let mut part = Self::new(&self.run);
-        for (of, range) in self.by_series() {
-            if series.contains(of) {
+        for (id, range) in self.by_series() {
+            if series.contains(id) {
                 part.push(range);
             }
         }
@@ -93,10 +97,10 @@ impl RunPart {
     }
 }
 
-/// Adds a range of one series of a run to the last of its parts, or starts a new part if that one has `rows_max` rows.
-pub(crate) fn push(parts: &mut Vec<RunPart>, run: &SortedRun, range: Range<usize>, rows_max: u64) {
+/// Adds a range of one series of a run to the last of its parts, or starts a new part if that one has `max_rows` rows.
+pub(crate) fn push(parts: &mut Vec<RunPart>, run: &SortedRun, range: Range<usize>, max_rows: u64) {
     match parts.last_mut() {
-        Some(part) if part.rows + range.len() as u64 <= rows_max => part.push(range),
+        Some(part) if part.rows + range.len() as u64 <= max_rows => part.push(range),
         _ => {
             let mut part = RunPart::new(run);
             part.push(range);
@@ -113,11 +117,11 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn parts_hold_whole_ranges_and_know_the_ends() {
+    fn run_parts_keep_ranges_and_select_first_or_last_rows() {
         let rows = Rows {
             series: vec![1, 1, 1, 2, 2, 3],
             times: vec![1, 2, 3, 1, 2, 9],
-            versions: Versions::One(crate::clock::Version(1)),
+            versions: Versions::Uniform(crate::clock::Version(1)),
             columns: vec![Column {
                 id: 0,
                 values: Arc::new(Int64Array::from_iter_values(0..6)),
@@ -133,15 +137,16 @@ mod tests {
         assert_eq!(parts[0].ranges, [0..1, 2..3]);
         assert_eq!(parts[1].ranges.first(), Some(&(3..6)));
         assert_eq!(parts[0].read(&[0]).times, [1, 3]);
-        let ends = |part: usize, last, rows| parts[part].ends(last, rows).read(&[0]).times;
-        assert_eq!(ends(0, true, 1), [3]);
-        assert_eq!(ends(0, false, 1), [1]);
-        assert_eq!(ends(0, true, 2), [1, 3]);
-        assert_eq!(ends(1, true, 1), [2, 9]);
-        assert_eq!(ends(1, false, 5), [1, 2, 9]);
-        assert_eq!(parts[1].of(&[3].into()).read(&[0]).times, [9]);
+        let edge_times =
+            |part: usize, last, rows| parts[part].first_or_last_rows(last, rows).read(&[0]).times;
+        assert_eq!(edge_times(0, true, 1), [3]);
+        assert_eq!(edge_times(0, false, 1), [1]);
+        assert_eq!(edge_times(0, true, 2), [1, 3]);
+        assert_eq!(edge_times(1, true, 1), [2, 9]);
+        assert_eq!(edge_times(1, false, 5), [1, 2, 9]);
+        assert_eq!(parts[1].for_series(&[3].into()).read(&[0]).times, [9]);
         assert_eq!(parts[1].series_rows(), [(2, 2), (3, 1)]);
-        let found: Vec<_> = parts[1].by_series().collect();
-        assert_eq!(found, [(2, 3..5), (3, 5..6)]);
+        let actual: Vec<_> = parts[1].by_series().collect();
+        assert_eq!(actual, [(2, 3..5), (3, 5..6)]);
     }
 }

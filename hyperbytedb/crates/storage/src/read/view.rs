@@ -14,13 +14,13 @@ use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
-use crate::parquet::read::{Reading, RowRange, select_rows};
-use crate::read::overlap::{even_slices, overlaps_of, windows_of};
+use crate::parquet::read::{ReadMode, RowRange, select_rows};
+use crate::read::overlap::{even_slices, merge_windows, source_overlaps};
 use crate::read::run_part::{self, RunPart};
-use crate::read::series_with_points::Sources;
-use crate::rows::merge::Hide;
+use crate::read::series_with_points::PointSources;
+use crate::rows::merge::TombstoneFilter;
 use crate::rows::merge::{MergeOptions, merge};
-use crate::rows::retyped::Retyped;
+use crate::rows::retyped::MultiTypeFields;
 use crate::rows::{ColumnId, Rows, push_range};
 use crate::series::tag_index::SeriesSet;
 use crate::table::Table;
@@ -38,13 +38,13 @@ pub struct ReadView {
     /// The numbers of the columns, sorted by name and type when first needed.
     columns_by_name: Arc<OnceLock<Vec<ColumnId>>>,
     dropped_columns: BTreeSet<ColumnId>,
-    pub(crate) retyped: Retyped,
+    pub(crate) retyped: MultiTypeFields,
     pub tag_keys: Vec<String>,
     /// Both ends included; no point outside may be returned.
     pub time: (i64, i64),
     pub files: Vec<Arc<FileHandle>>,
     pub runs: Vec<SortedRun>,
-    /// Sorted and disjoint. Within these windows rows must come from [`ReadView::merged`], outside of them from files
+    /// Sorted and disjoint. Within these windows rows must come from [`ReadView::merged_rows`], outside of them from files
     /// and runs directly.
     pub windows: Vec<(i64, i64)>,
     /// The part of the windows that is due to overlapping sources.
@@ -94,7 +94,7 @@ impl ReadView {
             table: table.clone(),
         };
         drop(inner);
-        view.overlaps = overlaps_of(&view.files, &view.runs, time);
+        view.overlaps = source_overlaps(&view.files, &view.runs, time);
         view.windows = view.find_windows(&[]);
         view
     }
@@ -102,7 +102,7 @@ impl ReadView {
     /// The column of a field in one type; `None` if there is none, or if the field was dropped or has another
     /// declared type.
     #[must_use]
-    pub fn column_of(&self, field: &str, field_type: FieldType) -> Option<ColumnId> {
+    pub fn find_column(&self, field: &str, field_type: FieldType) -> Option<ColumnId> {
         let key = |id: &ColumnId| {
             let column = &self.columns[*id as usize];
             (column.name.as_str(), column.field_type)
@@ -113,16 +113,17 @@ impl ReadView {
             ids
         });
         let first = sorted.partition_point(|id| key(id) < (field, field_type));
-        let mut same = sorted[first..]
+        let mut matching = sorted[first..]
             .iter()
             .take_while(|id| key(id) == (field, field_type));
-        same.find(|id| !self.dropped_columns.contains(id) && !self.retyped.is_cast(**id))
+        matching
+            .find(|id| !self.dropped_columns.contains(id) && !self.retyped.is_cast(**id))
             .copied()
     }
 
     /// The merged rows of the windows, in batches that each contain whole ranges of time. Only the given columns are
     /// read.
-    pub fn merged<'a>(
+    pub fn merged_rows<'a>(
         &'a self,
         columns: &'a [ColumnId],
     ) -> impl Iterator<Item = Result<Rows>> + 'a {
@@ -134,25 +135,27 @@ impl ReadView {
     /// The windows, split so that merging one slice takes bounded memory.
     #[must_use]
     pub fn merge_slices(&self) -> Vec<(i64, i64)> {
-        self.slices_of(&self.windows)
+        self.split_windows(&self.windows)
     }
 
     /// As [`ReadView::merge_slices`], for some of the windows.
     #[must_use]
-    pub fn slices_of(&self, windows: &[(i64, i64)]) -> Vec<(i64, i64)> {
+    pub fn split_windows(&self, windows: &[(i64, i64)]) -> Vec<(i64, i64)> {
         let windows = windows.iter();
-        windows.flat_map(|window| self.slices(*window)).collect()
+        windows
+            .flat_map(|window| self.split_window(*window))
+            .collect()
     }
 
     /// All rows of the view, merged, in batches: for tests and repairs.
     pub fn rows<'a>(&'a self, columns: &'a [ColumnId]) -> impl Iterator<Item = Result<Rows>> + 'a {
-        self.slices(self.time)
+        self.split_window(self.time)
             .into_iter()
             .map(move |slice| self.merge_slice(slice, columns))
     }
 
     /// Splits a window so that no slice has too many rows, as far as the sources' bounds tell.
-    fn slices(&self, window: (i64, i64)) -> Vec<(i64, i64)> {
+    fn split_window(&self, window: (i64, i64)) -> Vec<(i64, i64)> {
         let (bounds, rows) = self.extent(window);
         bounds.map_or(Vec::new(), |bounds| {
             even_slices(bounds, rows / MERGE_ROWS + 1)
@@ -178,23 +181,23 @@ impl ReadView {
             low = low.min(from);
             high = high.max(to);
             let length = |from: i64, to: i64| (i128::from(to) - i128::from(from)) as f64;
-            let part = length(from, to) / length(min, max).max(1.0);
-            rows += (count as f64 * part.clamp(0.0, 1.0)) as u64 + 1;
+            let fraction = length(from, to) / length(min, max).max(1.0);
+            rows += (count as f64 * fraction.clamp(0.0, 1.0)) as u64 + 1;
         }
         ((low <= high).then_some((low, high)), rows)
     }
 
     /// The approximate number of rows of all series in the view, as far as the sources' bounds tell.
     #[must_use]
-    pub fn rows_about(&self) -> u64 {
+    pub fn estimated_rows(&self) -> u64 {
         self.extent(self.time).1
     }
 
-    /// The times at which the view has rows, split into `pieces` slices of equal length.
+    /// The times at which the view has rows, split into `count` slices of equal length.
     #[must_use]
-    pub fn cut(&self, pieces: u64) -> Vec<(i64, i64)> {
+    pub fn split_time_range(&self, count: u64) -> Vec<(i64, i64)> {
         let (bounds, _) = self.extent(self.time);
-        bounds.map_or(Vec::new(), |bounds| even_slices(bounds, pieces))
+        bounds.map_or(Vec::new(), |bounds| even_slices(bounds, count))
     }
 
     /// The merged rows of one slice.
@@ -203,21 +206,21 @@ impl ReadView {
     /// When a file is missing or damaged.
     pub fn merge_slice(&self, slice: (i64, i64), columns: &[ColumnId]) -> Result<Rows> {
         let requested = columns;
-        let columns = &self.retyped.sources_of(requested);
-        let mut owned = self.read_files(slice, columns, Reading::Versions)?;
-        let mut whole: Vec<&Rows> = Vec::new();
+        let columns = &self.retyped.source_columns(requested);
+        let mut owned = self.read_files(slice, columns, ReadMode::WithVersions)?;
+        let mut borrowed: Vec<&Rows> = Vec::new();
         for run in self.runs_within(slice) {
-            match self.part_of_run(run, slice, columns) {
+            match self.slice_run(run, slice, columns) {
                 Some(part) => owned.push(part),
-                None => whole.push(&run.rows),
+                None => borrowed.push(&run.rows),
             }
         }
-        let sources: Vec<&Rows> = owned.iter().chain(whole).collect();
+        let sources: Vec<&Rows> = owned.iter().chain(borrowed).collect();
         let options = MergeOptions {
             ranks: None,
             columns: Some(columns),
             time: slice,
-            hide: &self.tombstones,
+            tombstones: &self.tombstones,
         };
         Ok(self.retyped.resolve(merge(&sources, &options), requested))
     }
@@ -227,15 +230,15 @@ impl ReadView {
         &self,
         slice: (i64, i64),
         columns: &[ColumnId],
-        reading: Reading,
+        mode: ReadMode,
     ) -> Result<Vec<Rows>> {
-        let read = self.files_within(slice).map(|file| {
-            let wanted = self.in_file(file, columns);
-            let (footer, chosen) = self.rows_in_file(file, slice)?;
+        let results = self.files_within(slice).map(|file| {
+            let projection = self.file_projection(file, columns);
+            let (footer, ranges) = self.rows_in_file(file, slice)?;
             self.data
-                .read(file, &footer, &wanted, (&chosen, slice), reading)
+                .read(file, &footer, &projection, (&ranges, slice), mode)
         });
-        read.collect()
+        results.collect()
     }
 
     pub(crate) fn files_within(
@@ -266,17 +269,17 @@ impl ReadView {
     }
 
     /// The given columns that a file has, with their names in it. Those of fields that were dropped later are left out.
-    pub(crate) fn in_file(
+    pub(crate) fn file_projection(
         &self,
         file: &FileEntry,
         columns: &[ColumnId],
     ) -> Vec<(ColumnId, String)> {
-        let has_column = file.column_test(columns.len());
+        let has_column = file.column_lookup(columns.len());
         columns
             .iter()
             .filter_map(|id| {
                 let column = self.columns.get(*id as usize)?;
-                (has_column(&column.physical) && !self.has_dropped(file, &column.name))
+                (has_column(&column.physical) && !self.is_field_dropped(file, &column.name))
                     .then(|| (*id, column.physical.clone()))
             })
             .collect()
@@ -284,8 +287,8 @@ impl ReadView {
 
     /// Returns true if a field was dropped after everything in a file was written.
     #[must_use]
-    pub fn has_dropped(&self, file: &FileEntry, field: &str) -> bool {
-        self.tombstones.drop_field(field, file.versions())
+    pub fn is_field_dropped(&self, file: &FileEntry, field: &str) -> bool {
+        self.tombstones.is_field_dropped(field, file.versions())
     }
 
     /// The approximate number of rows that the selected series have in a file.
@@ -296,16 +299,16 @@ impl ReadView {
         if self.selection.is_none() {
             return Ok(file.rows);
         }
-        let (_, chosen) = self.rows_in_file(file, self.time)?;
-        Ok(chosen.iter().map(|chosen| chosen.rows).sum())
+        let (_, ranges) = self.rows_in_file(file, self.time)?;
+        Ok(ranges.iter().map(|range| range.rows).sum())
     }
 
     /// The series that have a point in the view.
     ///
     /// # Errors
     /// When a file is missing or damaged.
-    pub fn present(&self, series: &SeriesSet) -> Result<SeriesSet> {
-        let sources = Sources {
+    pub fn series_with_points(&self, series: &SeriesSet) -> Result<SeriesSet> {
+        let sources = PointSources {
             table: &self.table,
             runs: &self.runs,
             files: &self.files,
@@ -313,12 +316,12 @@ impl ReadView {
             data: &self.data,
             time: self.time,
         };
-        sources.present(series)
+        sources.series_with_points(series)
     }
 
     /// The same view, restricted to some series. It keeps its windows, so that a reader can continue with its plan.
     #[must_use]
-    pub fn of(&self, series: SeriesSet) -> ReadView {
+    pub fn for_series(&self, series: SeriesSet) -> ReadView {
         let mut view = self.clone();
         view.selection = Some(series);
         view
@@ -336,7 +339,7 @@ impl ReadView {
     /// Restricts the view to some series.
     pub fn select(&mut self, series: SeriesSet) {
         self.selection = Some(series);
-        if self.tombstones.any() {
+        if self.tombstones.may_hide() {
             self.windows = self.find_windows(&[]);
         }
     }
@@ -359,24 +362,28 @@ impl ReadView {
         if self.retyped.is_empty() {
             return false;
         }
-        let present = self.in_file(file, &self.retyped.competitors(columns));
+        let present = self.file_projection(file, &self.retyped.competing_columns(columns));
         let is_present = |column| present.iter().any(|(id, _)| *id == column);
         present.iter().any(|(id, _)| self.retyped.is_cast(*id))
-            || self.retyped.has_competing(is_present)
+            || self.retyped.has_competing_columns(is_present)
     }
 
     /// The times in which sources overlap, a tombstone hides points of the selected series, or values need a cast: all
     /// in memory, which is otherwise read in place, and those of `cast_in_files`.
     fn find_windows(&self, cast_in_files: &[ColumnId]) -> Vec<(i64, i64)> {
         let selection = self.selection.as_ref();
-        let meets = |met: &SeriesSet| selection.is_none_or(|series| !met.is_disjoint(series));
-        let stones = self.tombstones.iter().filter(|stone| meets(stone.met()));
+        let is_selected =
+            |matched: &SeriesSet| selection.is_none_or(|series| !matched.is_disjoint(series));
+        let tombstones = self
+            .tombstones
+            .iter()
+            .filter(|tombstone| is_selected(tombstone.matched_series()));
         let needs_cast = |run: &&SortedRun| {
             let mut columns = run.rows.columns.iter();
             columns.any(|column| self.retyped.is_cast(column.id))
                 || self
                     .retyped
-                    .has_competing(|id| run.rows.column(id).is_some())
+                    .has_competing_columns(|id| run.rows.column(id).is_some())
         };
         let runs = self
             .runs
@@ -388,8 +395,8 @@ impl ReadView {
             .iter()
             .filter(|file| self.needs_cast(file, cast_in_files));
         let cast = runs.chain(files.map(|file| (file.min_time, file.max_time)));
-        windows_of(
-            stones,
+        merge_windows(
+            tombstones,
             &self.files,
             &self.runs,
             cast.chain(self.overlaps.iter().copied()),
@@ -406,25 +413,25 @@ impl ReadView {
     /// The selected rows of a run within a range of time, with the given columns; `None` if these are all rows, which
     /// need no copy.
     #[must_use]
-    pub fn part_of_run(
+    pub fn slice_run(
         &self,
         run: &SortedRun,
         time: (i64, i64),
         columns: &[ColumnId],
     ) -> Option<Rows> {
-        let ranges = self.ranges_of_run(run, time)?;
-        Some(run.rows.ranges(&ranges, Some(columns)))
+        let ranges = self.run_row_ranges(run, time)?;
+        Some(run.rows.take_ranges(&ranges, Some(columns)))
     }
 
     /// The selected rows of a run within the view's time and outside of its windows, in
-    /// parts of about `rows_max` rows.
+    /// parts of about `max_rows` rows.
     #[must_use]
-    pub fn run_parts(&self, run: &SortedRun, rows_max: u64) -> Vec<RunPart> {
-        let outside = self.outside();
+    pub fn run_parts(&self, run: &SortedRun, max_rows: u64) -> Vec<RunPart> {
+        let outside = self.unmerged_ranges();
         let mut parts = Vec::new();
-        for of in run.series_rows(self.selection()) {
-            of.within(&run.rows, &outside, &mut |range| {
-                run_part::push(&mut parts, run, range, rows_max);
+        for series_rows in run.series_rows(self.selection()) {
+            series_rows.visit_time_ranges(&run.rows, &outside, &mut |range| {
+                run_part::push(&mut parts, run, range, max_rows);
             });
         }
         parts
@@ -432,7 +439,7 @@ impl ReadView {
 
     /// The times of the view that are in none of its windows.
     #[must_use]
-    pub fn outside(&self) -> Vec<(i64, i64)> {
+    pub fn unmerged_ranges(&self) -> Vec<(i64, i64)> {
         let mut outside = Vec::with_capacity(self.windows.len() + 1);
         let mut from = Some(self.time.0);
         for (first, last) in &self.windows {
@@ -453,41 +460,41 @@ impl ReadView {
 
     /// The approximate number of rows that are merged for a slice.
     #[must_use]
-    pub fn rows_of_slice(&self, slice: (i64, i64)) -> u64 {
+    pub fn estimate_slice_rows(&self, slice: (i64, i64)) -> u64 {
         let selected = self.selection.as_ref().map(SeriesSet::len);
-        let of_file = |file: &Arc<FileHandle>| match selected {
+        let file_rows = |file: &Arc<FileHandle>| match selected {
             Some(selected) if selected < file.series => file.rows / file.series * selected,
             _ => file.rows,
         };
-        self.files_within(slice).map(of_file).sum::<u64>() + self.rows_of_runs(slice)
+        self.files_within(slice).map(file_rows).sum::<u64>() + self.estimate_runs_rows(slice)
     }
 
     /// The approximate number of rows of a run within a slice of time.
-    pub(crate) fn rows_of_run(&self, run: &SortedRun, slice: (i64, i64)) -> u64 {
+    pub(crate) fn estimate_run_rows(&self, run: &SortedRun, slice: (i64, i64)) -> u64 {
         if slice.1 < run.min_time || slice.0 > run.max_time {
             return 0;
         }
         match &self.selection {
             Some(_) => {
-                let ranges = self.ranges_of_run(run, slice);
+                let ranges = self.run_row_ranges(run, slice);
                 ranges.map_or(run.rows.len(), |ranges| {
                     ranges.iter().map(ExactSizeIterator::len).sum()
                 }) as u64
             }
             // Counting the rows of each series would take longer than many queries.
-            None => share(run, slice),
+            None => prorated_rows(run, slice),
         }
     }
 
     /// The positions of these rows; `None` if these are all rows.
-    fn ranges_of_run(&self, run: &SortedRun, time: (i64, i64)) -> Option<Vec<Range<usize>>> {
-        let inside = time.0 <= run.min_time && run.max_time <= time.1;
-        if inside && self.selection.is_none() {
+    fn run_row_ranges(&self, run: &SortedRun, time: (i64, i64)) -> Option<Vec<Range<usize>>> {
+        let is_contained = time.0 <= run.min_time && run.max_time <= time.1;
+        if is_contained && self.selection.is_none() {
             return None;
         }
         let mut ranges: Vec<Range<usize>> = Vec::new();
-        for of in run.series_rows(self.selection()) {
-            of.within(&run.rows, &[time], &mut |range| {
+        for series_rows in run.series_rows(self.selection()) {
+            series_rows.visit_time_ranges(&run.rows, &[time], &mut |range| {
                 push_range(&mut ranges, range);
             });
         }
@@ -498,14 +505,14 @@ impl ReadView {
     ///
     /// # Errors
     /// When the file does not exist or cannot be fetched; the message names it.
-    pub fn bring_file(&self, file: &FileEntry) -> Result<()> {
-        self.data.bring(file)
+    pub fn ensure_local(&self, file: &FileEntry) -> Result<()> {
+        self.data.ensure_local(file)
     }
 
     /// Returns true if some of the data must first be fetched from a bucket.
     #[must_use]
-    pub fn is_far(&self) -> bool {
-        self.files.iter().any(|file| self.data.is_away(file))
+    pub fn has_evicted_files(&self) -> bool {
+        self.files.iter().any(|file| self.data.is_evicted(file))
     }
 
     /// The data directory.
@@ -521,9 +528,9 @@ impl ReadView {
     }
 }
 /// The approximate number of rows of a run within a slice of time, assuming that they are spread evenly.
-fn share(run: &SortedRun, slice: (i64, i64)) -> u64 {
+fn prorated_rows(run: &SortedRun, slice: (i64, i64)) -> u64 {
     let length = |(from, to): (i64, i64)| i128::from(to) - i128::from(from) + 1;
-    let common = length((slice.0.max(run.min_time), slice.1.min(run.max_time)));
-    let rows = run.rows.len() as i128 * common.max(0) / length((run.min_time, run.max_time));
+    let overlap = length((slice.0.max(run.min_time), slice.1.min(run.max_time)));
+    let rows = run.rows.len() as i128 * overlap.max(0) / length((run.min_time, run.max_time));
     rows.clamp(1, run.rows.len() as i128) as u64
 }

@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use crate::catalog::CatalogTransaction;
 use crate::clock::Version;
-use crate::ddl::delete::watched;
-use crate::ddl::forget::forget_without_points;
+use crate::ddl::delete::watch_tables;
+use crate::ddl::index_cleanup::remove_empty_series;
 use crate::error::{Result, StorageError};
 use crate::files::FileHandle;
-use crate::rows::merge::Hide;
-use crate::state::{EngineState, PLANNED_NS};
+use crate::rows::merge::TombstoneFilter;
+use crate::state::{EngineState, PLANNING_GRACE_NS};
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
 /// The files to remove.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Gone {
+pub(crate) enum RemovalScope {
     /// Files whose points are all deleted.
     Deleted,
     /// Files whose points are all deleted or all expired.
@@ -26,70 +26,73 @@ pub(crate) enum Gone {
 
 /// The removed files, and the time when the next one expires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Expired {
+pub(crate) struct ExpiryOutcome {
     pub files: u64,
     pub bytes: u64,
     /// Nanoseconds since 1970.
-    pub next_ns: Option<i64>,
+    pub next_expiry_ns: Option<i64>,
 }
 
 /// Removes such files of all tables, and returns the first error: a corrupt file does not stop the removal in other
 /// tables.
-pub(crate) fn expire(state: &EngineState, gone: Gone) -> (Expired, Result<()>) {
-    let _one_at_a_time = state.retention.running.lock();
+pub(crate) fn expire(state: &EngineState, scope: RemovalScope) -> (ExpiryOutcome, Result<()>) {
+    let _running = state.retention.running.lock();
     if state.compaction.is_halted() {
         let message = "file removal is suspended until restart: the catalog could not be written";
         let error = StorageError::Stopped(message.into());
-        return (Expired::default(), Err(error));
+        return (ExpiryOutcome::default(), Err(error));
     }
     let tables = state.tables();
     // While these are held, the files stay on disk and in the catalog as garbage. A start that finds such records also
     // searches for series without points.
-    let (expired, _files) = match remove_files(state, &tables, gone) {
+    let (expired, _files) = match remove_files(state, &tables, scope) {
         Ok(removed) => removed,
-        Err(error) => return (Expired::default(), Err(error)),
+        Err(error) => return (ExpiryOutcome::default(), Err(error)),
     };
-    settle_held_up(state, &tables);
+    retry_blocked_deletes(state, &tables);
     let mut outcome = Ok(());
     for table in &tables {
-        let policy = state.policy_of(&table.stored);
+        let policy = state.policy_for(&table.stored_name);
         let expires = policy.is_some_and(|policy| policy.duration_ns > 0);
-        if expires && table.take_lost_rows() {
-            let forgotten = forget_series(state, table).inspect_err(|_| table.note_lost_rows());
-            outcome = outcome.and(forgotten);
+        if expires && table.take_rows_expired() {
+            let result = forget_series(state, table).inspect_err(|_| table.mark_rows_expired());
+            outcome = outcome.and(result);
         }
     }
     (expired, outcome)
 }
 
-type Files = Vec<Arc<FileHandle>>;
+type FileHandles = Vec<Arc<FileHandle>>;
 
 fn remove_files(
     state: &EngineState,
     tables: &[Arc<Table>],
-    gone: Gone,
-) -> Result<(Expired, Files)> {
-    let mut expired = Expired::default();
-    let mut with_gone = Vec::new();
+    scope: RemovalScope,
+) -> Result<(ExpiryOutcome, FileHandles)> {
+    let mut expired = ExpiryOutcome::default();
+    let mut affected_tables = Vec::new();
     for table in tables {
-        let (files, next_ns) = gone_of(state, table, gone);
-        expired.next_ns = expired.next_ns.into_iter().chain(next_ns).min();
+        let (files, next_ns) = removable_files(state, table, scope);
+        expired.next_expiry_ns = expired.next_expiry_ns.into_iter().chain(next_ns).min();
         if !files.is_empty() {
-            with_gone.push(table);
+            affected_tables.push(table);
         }
     }
-    if with_gone.is_empty() {
-        return Ok((expired, Files::new()));
+    if affected_tables.is_empty() {
+        return Ok((expired, FileHandles::new()));
     }
     // Under this lock no policy can be changed, no table dropped and no file compacted between the check and the
     // commit.
     let _positions = state.positions.lock();
     let mut changes = CatalogTransaction::default();
     let mut removed = Vec::new();
-    for table in with_gone.into_iter().filter(|table| !table.is_dropped()) {
-        let (files, _) = gone_of(state, table, gone);
+    for table in affected_tables
+        .into_iter()
+        .filter(|table| !table.is_dropped())
+    {
+        let (files, _) = removable_files(state, table, scope);
         let entries = files.iter().map(|file| &***file);
-        changes.replace_files(&table.stored, entries, std::iter::empty());
+        changes.replace_files(&table.stored_name, entries, std::iter::empty());
         removed.push((table, files));
     }
     // After an error it is unknown whether the catalog contains the change: the next start reads it.
@@ -98,17 +101,17 @@ fn remove_files(
     for (table, files) in &removed {
         let ids: Vec<u64> = files.iter().map(|file| file.id).collect();
         table.write().replace_files(&ids, Vec::new());
-        table.note_lost_rows();
+        table.mark_rows_expired();
         log_removal(table, files);
     }
-    let files: Files = removed.into_iter().flat_map(|(_, files)| files).collect();
+    let files: FileHandles = removed.into_iter().flat_map(|(_, files)| files).collect();
     expired.files = files.len() as u64;
     expired.bytes = files.iter().map(|file| file.bytes).sum();
-    state.work.expired(expired.files, expired.bytes);
+    state.work.record_expired(expired.files, expired.bytes);
     Ok((expired, files))
 }
 
-fn log_removal(table: &Table, files: &Files) {
+fn log_removal(table: &Table, files: &FileHandles) {
     let Some(newest_ns) = files.iter().map(|file| file.max_time).max() else {
         return;
     };
@@ -125,49 +128,59 @@ fn log_removal(table: &Table, files: &Files) {
 }
 
 /// The files of a table whose points can never be visible again, and the time when the next one expires.
-fn gone_of(state: &EngineState, table: &Table, gone: Gone) -> (Files, Option<i64>) {
-    let policy = state.policy_of(&table.stored);
-    let limited = policy.filter(|own| gone == Gone::DeletedOrExpired && own.duration_ns > 0);
-    let expiry = limited.and_then(|policy| Some((state.kept_since(&policy)?, policy)));
+fn removable_files(
+    state: &EngineState,
+    table: &Table,
+    scope: RemovalScope,
+) -> (FileHandles, Option<i64>) {
+    let policy = state.policy_for(&table.stored_name);
+    let expiring_policy =
+        policy.filter(|policy| scope == RemovalScope::DeletedOrExpired && policy.duration_ns > 0);
+    let expiry = expiring_policy.and_then(|policy| Some((state.removal_cutoff(&policy)?, policy)));
     let inner = table.read();
-    let is_gone = |file: &&Arc<FileHandle>| {
-        let kept_since = expiry.as_ref().map(|(kept_since, _)| *kept_since);
-        kept_since.is_some_and(|kept_since| file.max_time < kept_since)
-            || inner.tombstones.any() && inner.tombstones.hide_all_of(file)
+    let is_removable = |file: &&Arc<FileHandle>| {
+        let cutoff = expiry.as_ref().map(|(cutoff, _)| *cutoff);
+        cutoff.is_some_and(|cutoff| file.max_time < cutoff)
+            || inner.tombstones.may_hide() && inner.tombstones.hides_whole_file(file)
     };
-    let (files, kept): (Vec<_>, Vec<_>) = inner.files.iter().partition(is_gone);
+    let (files, retained): (Vec<_>, Vec<_>) = inner.files.iter().partition(is_removable);
     let next_ns = expiry.as_ref().and_then(|(_, policy)| {
         let partition_ns = policy.partition_ns(state.config.layout.partition_ns).max(1);
-        let due = |file: &Arc<FileHandle>| {
+        let expiry_time = |file: &Arc<FileHandle>| {
             let next = file.max_time.div_euclid(partition_ns).saturating_add(1);
             let end = next.saturating_mul(partition_ns);
             end.saturating_add(policy.duration_ns)
-                .saturating_add(PLANNED_NS)
+                .saturating_add(PLANNING_GRACE_NS)
         };
-        kept.into_iter().map(due).min()
+        retained.into_iter().map(expiry_time).min()
     });
     (files.into_iter().cloned().collect(), next_ns)
 }
 
 /// Retries deletes that an unreadable file blocked: the file may have been removed or restored since.
-fn settle_held_up(state: &EngineState, tables: &[Arc<Table>]) {
+fn retry_blocked_deletes(state: &EngineState, tables: &[Arc<Table>]) {
     for table in tables {
-        let held_up: Vec<Arc<DatabaseTombstone>> = {
+        let blocked: Vec<Arc<DatabaseTombstone>> = {
             let inner = table.read();
-            let stones = inner.tombstones.iter().map(|held| &held.stone);
-            stones.filter(|own| own.take_held_up()).cloned().collect()
+            let tombstones = inner.tombstones.iter().map(|resolved| &resolved.definition);
+            tombstones
+                .filter(|tombstone| tombstone.take_cleanup_blocked())
+                .cloned()
+                .collect()
         };
-        for stone in held_up {
+        for tombstone in blocked {
             let tables = {
                 let _positions = state.positions.lock();
-                let concerned = state
+                let affected = state
                     .schema
                     .read()
-                    .concerned(&table.stored.database, &stone);
-                watched(&stone, concerned)
+                    .affected_tables(&table.stored_name.database, &tombstone);
+                watch_tables(&tombstone, affected)
             };
             // Nobody waits for the result; an error is logged.
-            let _later = state.deletes.settle(stone, tables, Duration::ZERO);
+            let _later = state
+                .deletes
+                .schedule_cleanup(tombstone, tables, Duration::ZERO);
         }
     }
 }
@@ -176,6 +189,6 @@ fn settle_held_up(state: &EngineState, tables: &[Arc<Table>]) {
 /// as long as the file, since a longer policy makes these points visible again.
 fn forget_series(state: &EngineState, table: &Table) -> Result<()> {
     let watch = table.write().watch(Version::ZERO);
-    let all = table.read().series.live().clone();
-    forget_without_points(state, table, &watch, all)
+    let live_series = table.read().series.live().clone();
+    remove_empty_series(state, table, &watch, live_series)
 }

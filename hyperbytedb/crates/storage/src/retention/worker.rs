@@ -3,26 +3,26 @@
 use std::time::Duration;
 
 use crate::orphans;
-use crate::retention::{Gone, expire};
+use crate::retention::{RemovalScope, expire};
 use crate::state::EngineState;
 
 /// The minimum interval between two unrequested checks.
-const PAUSE: Duration = Duration::from_secs(1);
+const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Removes files when they expire, after a policy was changed or a delete has hidden all their points, and at
 /// intervals, until told to stop.
 pub(crate) fn retention_loop(state: &EngineState) {
     let signal = &state.retention.signal;
-    let gone = match state.config.retention.enabled {
-        true => Gone::DeletedOrExpired,
-        false => Gone::Deleted,
+    let scope = match state.config.retention.enabled {
+        true => RemovalScope::DeletedOrExpired,
+        false => RemovalScope::Deleted,
     };
     while !signal.is_stopped() {
-        let calls = signal.calls();
+        let calls = signal.generation();
         let interval = state.config.retention.interval;
         // Also without anything to expire: the next start needs a recent reference.
         state.check_clock();
-        let (expired, outcome) = expire(state, gone);
+        let (expired, outcome) = expire(state, scope);
         if let Err(error) = outcome {
             tracing::error!(%error,
                 "cannot remove all expired or deleted data; will retry");
@@ -31,10 +31,12 @@ pub(crate) fn retention_loop(state: &EngineState) {
             tracing::error!(%error, "cannot remove a file that is not in the catalog; will retry");
         }
         let now_ns = state.clock.now_ns();
-        let until = expired.next_ns.map(|next| next.saturating_sub(now_ns));
-        let wait = until.map_or(interval, |ns| {
-            let due = Duration::from_nanos(u64::try_from(ns).unwrap_or(0));
-            due.clamp(PAUSE, interval.max(PAUSE))
+        let remaining_ns = expired
+            .next_expiry_ns
+            .map(|next| next.saturating_sub(now_ns));
+        let wait = remaining_ns.map_or(interval, |ns| {
+            let delay = Duration::from_nanos(u64::try_from(ns).unwrap_or(0));
+            delay.clamp(MIN_CHECK_INTERVAL, interval.max(MIN_CHECK_INTERVAL))
         });
         signal.wait(calls, wait);
     }

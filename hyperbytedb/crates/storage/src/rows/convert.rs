@@ -17,27 +17,27 @@ pub fn convert(values: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError>
         return Ok(values.clone());
     }
     match values.data_type() {
-        DataType::Float64 => numbers::<Float64Type>(values, to),
-        DataType::Int64 => numbers::<Int64Type>(values, to),
-        DataType::UInt64 => numbers::<UInt64Type>(values, to),
-        from => Err(no_way(from, to)),
+        DataType::Float64 => convert_numbers::<Float64Type>(values, to),
+        DataType::Int64 => convert_numbers::<Int64Type>(values, to),
+        DataType::UInt64 => convert_numbers::<UInt64Type>(values, to),
+        from => Err(unsupported_cast(from, to)),
     }
 }
 
-fn numbers<From>(values: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError>
+fn convert_numbers<Source>(values: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError>
 where
-    From: ArrowPrimitiveType<Native: NumCast>,
+    Source: ArrowPrimitiveType<Native: NumCast>,
 {
-    let values = values.as_primitive::<From>();
+    let values = values.as_primitive::<Source>();
     Ok(match to {
         DataType::Float64 => Arc::new(values.unary_opt::<_, Float64Type>(num_traits::cast)),
         DataType::Int64 => Arc::new(values.unary_opt::<_, Int64Type>(num_traits::cast)),
         DataType::UInt64 => Arc::new(values.unary_opt::<_, UInt64Type>(num_traits::cast)),
-        to => return Err(no_way(values.data_type(), to)),
+        to => return Err(unsupported_cast(values.data_type(), to)),
     })
 }
 
-fn no_way(from: &DataType, to: &DataType) -> ArrowError {
+fn unsupported_cast(from: &DataType, to: &DataType) -> ArrowError {
     ArrowError::CastError(format!("cannot cast {from} to {to}"))
 }
 
@@ -45,7 +45,7 @@ fn no_way(from: &DataType, to: &DataType) -> ArrowError {
 ///
 /// # Errors
 /// When their types or lengths differ.
-pub fn or_else(first: &ArrayRef, second: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+pub fn coalesce(first: &ArrayRef, second: &ArrayRef) -> Result<ArrayRef, ArrowError> {
     let Some(present) = first.logical_nulls() else {
         return Ok(first.clone());
     };
@@ -59,7 +59,7 @@ mod tests {
     use arrow_array::{Float64Array, Int64Array, StringArray, UInt64Array};
 
     #[test]
-    fn numbers_change_their_type_and_are_null_where_it_has_none() {
+    fn convert_turns_unrepresentable_numbers_into_null() {
         let floats: ArrayRef = Arc::new(Float64Array::from(vec![Some(2.9), None, Some(-1e300)]));
         let integers = convert(&floats, &DataType::Int64).unwrap();
         assert_eq!(
@@ -78,12 +78,12 @@ mod tests {
     }
 
     #[test]
-    fn gaps_are_filled_from_the_second() {
+    fn coalesce_fills_nulls_from_second_array() {
         let first: ArrayRef = Arc::new(Int64Array::from(vec![Some(1), None, None]));
         let second: ArrayRef = Arc::new(Int64Array::from(vec![Some(4), Some(5), None]));
-        let both = or_else(&first, &second).unwrap();
+        let combined = coalesce(&first, &second).unwrap();
         assert_eq!(
-            both.as_primitive(),
+            combined.as_primitive(),
             &Int64Array::from(vec![Some(1), Some(5), None])
         );
     }

@@ -19,26 +19,26 @@ use crate::rows::{Column, ColumnId, Rows, Versions};
 use crate::series::SeriesId;
 
 /// The tombstones of one measurement, resolved against its series.
-pub trait Hide {
+pub trait TombstoneFilter {
     /// Returns true if a point with this version was deleted with all its fields.
     fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool;
     /// Returns true if a value of a column with this version was deleted: with its point, or with its field.
     fn hides_value(&self, column: ColumnId, series: SeriesId, time: i64, version: Version) -> bool;
     /// Returns false if nothing can be hidden, which saves checking every row.
-    fn any(&self) -> bool;
+    fn may_hide(&self) -> bool;
 }
 
 /// Hides nothing.
-pub struct HideNothing;
+pub struct NoTombstones;
 
-impl Hide for HideNothing {
+impl TombstoneFilter for NoTombstones {
     fn hides(&self, _series: SeriesId, _time: i64, _version: Version) -> bool {
         false
     }
     fn hides_value(&self, _: ColumnId, _: SeriesId, _time: i64, _version: Version) -> bool {
         false
     }
-    fn any(&self) -> bool {
+    fn may_hide(&self) -> bool {
         false
     }
 }
@@ -52,7 +52,7 @@ pub struct MergeOptions<'a> {
     pub columns: Option<&'a [ColumnId]>,
     /// Only rows in these bounds, both included.
     pub time: (i64, i64),
-    pub hide: &'a dyn Hide,
+    pub tombstones: &'a dyn TombstoneFilter,
 }
 
 impl Default for MergeOptions<'_> {
@@ -61,14 +61,14 @@ impl Default for MergeOptions<'_> {
             ranks: None,
             columns: None,
             time: (i64::MIN, i64::MAX),
-            hide: &HideNothing,
+            tombstones: &NoTombstones,
         }
     }
 }
 
 /// One row of one source.
 #[derive(Clone, Copy)]
-struct Place {
+struct RowRef {
     rank: u32,
     time: i64,
     version: Version,
@@ -81,29 +81,29 @@ struct Place {
 /// value in the result.
 #[must_use]
 pub fn merge(sources: &[&Rows], options: &MergeOptions<'_>) -> Rows {
-    let places = sorted_places(sources, options);
+    let row_refs = sorted_row_refs(sources, options);
     // starts[i]..starts[i + 1] are the positions of row i of the result.
-    let mut starts = Vec::with_capacity(places.len() + 1);
-    for (at, place) in places.iter().enumerate() {
-        let same = at > 0 && {
-            let last = &places[at - 1];
-            last.rank == place.rank && last.time == place.time
+    let mut starts = Vec::with_capacity(row_refs.len() + 1);
+    for (index, row_ref) in row_refs.iter().enumerate() {
+        let is_same_point = index > 0 && {
+            let last = &row_refs[index - 1];
+            last.rank == row_ref.rank && last.time == row_ref.time
         };
-        if !same {
-            starts.push(at);
+        if !is_same_point {
+            starts.push(index);
         }
     }
-    starts.push(places.len());
+    starts.push(row_refs.len());
     let ids = column_ids(sources, options.columns);
-    let single = starts.len() == places.len() + 1;
-    if single && !options.hide.any() {
-        return gather(sources, &places, &ids);
+    let has_no_duplicates = starts.len() == row_refs.len() + 1;
+    if has_no_duplicates && !options.tombstones.may_hide() {
+        return gather(sources, &row_refs, &ids);
     }
-    resolve(sources, &places, &starts, &ids, options.hide)
+    resolve(sources, &row_refs, &starts, &ids, options.tombstones)
 }
 
-fn sorted_places(sources: &[&Rows], options: &MergeOptions<'_>) -> Vec<Place> {
-    let mut places = Vec::with_capacity(sources.iter().map(|rows| rows.len()).sum());
+fn sorted_row_refs(sources: &[&Rows], options: &MergeOptions<'_>) -> Vec<RowRef> {
+    let mut row_refs = Vec::with_capacity(sources.iter().map(|rows| rows.len()).sum());
     for (source, rows) in sources.iter().enumerate() {
         for row in 0..rows.len() {
             let (series, time) = (rows.series[row], rows.times[row]);
@@ -111,10 +111,10 @@ fn sorted_places(sources: &[&Rows], options: &MergeOptions<'_>) -> Vec<Place> {
                 continue;
             }
             let version = rows.version(row);
-            if options.hide.any() && options.hide.hides(series, time, version) {
+            if options.tombstones.may_hide() && options.tombstones.hides(series, time, version) {
                 continue;
             }
-            places.push(Place {
+            row_refs.push(RowRef {
                 rank: options.ranks.map_or(series, |ranks| ranks[series as usize]),
                 time,
                 version,
@@ -123,26 +123,26 @@ fn sorted_places(sources: &[&Rows], options: &MergeOptions<'_>) -> Vec<Place> {
             });
         }
     }
-    let key = |place: &Place| {
+    let key = |row_ref: &RowRef| {
         (
-            place.rank,
-            place.time,
-            place.version,
-            place.source,
-            place.row,
+            row_ref.rank,
+            row_ref.time,
+            row_ref.version,
+            row_ref.source,
+            row_ref.row,
         )
     };
-    if !places.is_sorted_by_key(key) {
+    if !row_refs.is_sorted_by_key(key) {
         // The stable sort takes advantage of runs that are already sorted.
-        places.sort_by_key(key);
+        row_refs.sort_by_key(key);
     }
-    places
+    row_refs
 }
 
-fn column_ids(sources: &[&Rows], wanted: Option<&[ColumnId]>) -> Vec<ColumnId> {
+fn column_ids(sources: &[&Rows], projection: Option<&[ColumnId]>) -> Vec<ColumnId> {
     let mut ids: Vec<ColumnId> = sources
         .iter()
-        .flat_map(|rows| rows.select_columns(wanted).map(|column| column.id))
+        .flat_map(|rows| rows.select_columns(projection).map(|column| column.id))
         .collect();
     ids.sort_unstable();
     ids.dedup();
@@ -164,7 +164,7 @@ fn arrays(sources: &[&Rows], id: ColumnId) -> Option<Vec<ArrayRef>> {
     Some(sources.iter().map(array).collect())
 }
 
-fn pick(arrays: &[ArrayRef], indices: &[(usize, usize)]) -> ArrayRef {
+fn interleave_arrays(arrays: &[ArrayRef], indices: &[(usize, usize)]) -> ArrayRef {
     let arrays: Vec<&dyn arrow_array::Array> = arrays.iter().map(AsRef::as_ref).collect();
     // `interleave` fails only for arrays of different types, and all arrays of a column have the same type.
     interleave(&arrays, indices)
@@ -172,10 +172,10 @@ fn pick(arrays: &[ArrayRef], indices: &[(usize, usize)]) -> ArrayRef {
 }
 
 /// The result if every key occurs once and nothing is hidden.
-fn gather(sources: &[&Rows], places: &[Place], ids: &[ColumnId]) -> Rows {
-    let indices: Vec<(usize, usize)> = places
+fn gather(sources: &[&Rows], row_refs: &[RowRef], ids: &[ColumnId]) -> Rows {
+    let indices: Vec<(usize, usize)> = row_refs
         .iter()
-        .map(|place| (place.source as usize, place.row as usize))
+        .map(|row_ref| (row_ref.source as usize, row_ref.row as usize))
         .collect();
     let mut columns = Vec::with_capacity(ids.len());
     for id in ids {
@@ -183,7 +183,7 @@ fn gather(sources: &[&Rows], places: &[Place], ids: &[ColumnId]) -> Rows {
         let Some(arrays) = arrays(sources, *id) else {
             continue;
         };
-        let values = pick(&arrays, &indices);
+        let values = interleave_arrays(&arrays, &indices);
         if values.null_count() == values.len() {
             continue;
         }
@@ -209,43 +209,44 @@ fn gather(sources: &[&Rows], places: &[Place], ids: &[ColumnId]) -> Rows {
         });
     }
     Rows {
-        series: places
+        series: row_refs
             .iter()
-            .map(|place| sources[place.source as usize].series[place.row as usize])
+            .map(|row_ref| sources[row_ref.source as usize].series[row_ref.row as usize])
             .collect(),
-        times: places.iter().map(|place| place.time).collect(),
-        versions: versions_of(places.iter().map(|place| place.version).collect()),
+        times: row_refs.iter().map(|row_ref| row_ref.time).collect(),
+        versions: collapse_versions(row_refs.iter().map(|row_ref| row_ref.version).collect()),
         columns,
     }
 }
 
-fn versions_of(versions: Vec<Version>) -> Versions {
+fn collapse_versions(versions: Vec<Version>) -> Versions {
     match versions.first() {
-        Some(first) if versions.iter().all(|version| version == first) => Versions::One(*first),
-        None => Versions::One(Version::ZERO),
-        Some(_) => Versions::Each(versions),
+        Some(first) if versions.iter().all(|version| version == first) => Versions::Uniform(*first),
+        None => Versions::Uniform(Version::ZERO),
+        Some(_) => Versions::PerRow(versions),
     }
 }
 
 /// The result in the general case: the winning value for each key and column.
 fn resolve(
     sources: &[&Rows],
-    places: &[Place],
+    row_refs: &[RowRef],
     starts: &[usize],
     ids: &[ColumnId],
-    hide: &dyn Hide,
+    tombstones: &dyn TombstoneFilter,
 ) -> Rows {
     let rows = starts.len() - 1;
     let mut row_versions = vec![Version::ZERO; rows];
     // The winners of each column: their positions and versions.
     let mut winners: Vec<Vec<Option<(usize, usize, Version)>>> = vec![Vec::new(); ids.len()];
-    for (at, id) in ids.iter().enumerate() {
+    for (index, id) in ids.iter().enumerate() {
         long_work::yield_if_due();
-        let of_source: Vec<Option<&Column>> = sources.iter().map(|rows| rows.column(*id)).collect();
-        winners[at] = (0..rows)
+        let source_columns: Vec<Option<&Column>> =
+            sources.iter().map(|rows| rows.column(*id)).collect();
+        winners[index] = (0..rows)
             .map(|row| {
-                let group = &places[starts[row]..starts[row + 1]];
-                let winner = winner(sources, &of_source, group, hide);
+                let group = &row_refs[starts[row]..starts[row + 1]];
+                let winner = winner(sources, &source_columns, group, tombstones);
                 if let Some((_, _, version)) = winner {
                     row_versions[row] = row_versions[row].max(version);
                 }
@@ -253,22 +254,22 @@ fn resolve(
             })
             .collect();
     }
-    let kept: Vec<usize> = (0..rows)
+    let live_rows: Vec<usize> = (0..rows)
         .filter(|row| winners.iter().any(|winners| winners[*row].is_some()))
         .collect();
     let columns = ids
         .iter()
         .zip(&winners)
-        .filter_map(|(id, winners)| column_of(sources, *id, winners, &kept, &row_versions))
+        .filter_map(|(id, winners)| build_column(sources, *id, winners, &live_rows, &row_versions))
         .collect();
-    let first = |row: &usize| &places[starts[*row]];
+    let first = |row: &usize| &row_refs[starts[*row]];
     Rows {
-        series: kept
+        series: live_rows
             .iter()
             .map(|row| sources[first(row).source as usize].series[first(row).row as usize])
             .collect(),
-        times: kept.iter().map(|row| first(row).time).collect(),
-        versions: versions_of(kept.iter().map(|row| row_versions[*row]).collect()),
+        times: live_rows.iter().map(|row| first(row).time).collect(),
+        versions: collapse_versions(live_rows.iter().map(|row| row_versions[*row]).collect()),
         columns,
     }
 }
@@ -277,12 +278,12 @@ fn resolve(
 fn winner(
     sources: &[&Rows],
     columns: &[Option<&Column>],
-    group: &[Place],
-    hide: &dyn Hide,
+    group: &[RowRef],
+    tombstones: &dyn TombstoneFilter,
 ) -> Option<(usize, usize, Version)> {
     let mut best: Option<(usize, usize, Version)> = None;
-    for place in group {
-        let (source, row) = (place.source as usize, place.row as usize);
+    for row_ref in group {
+        let (source, row) = (row_ref.source as usize, row_ref.row as usize);
         let Some(column) = columns[source] else {
             continue;
         };
@@ -291,15 +292,17 @@ fn winner(
         }
         let version = sources[source].value_version(column, row);
         let series = sources[source].series[row];
-        if hide.any() && hide.hides_value(column.id, series, place.time, version) {
+        if tombstones.may_hide() && tombstones.hides_value(column.id, series, row_ref.time, version)
+        {
             continue;
         }
         let wins = match best {
             None => true,
-            Some((_, _, held)) if version != held || version == Version::ZERO => version >= held,
-            Some((of, at, _)) => {
-                columns[of].is_none_or(|other| is_larger(&column.values, row, &other.values, at))
+            Some((_, _, best_version)) if version != best_version || version == Version::ZERO => {
+                version >= best_version
             }
+            Some((best_source, best_row, _)) => columns[best_source]
+                .is_none_or(|other| is_larger(&column.values, row, &other.values, best_row)),
         };
         if wins {
             best = Some((source, row, version));
@@ -310,16 +313,20 @@ fn winner(
 
 /// Returns true if a value is larger than another one of its type, compared by bits.
 fn is_larger(values: &ArrayRef, row: usize, others: &ArrayRef, other: usize) -> bool {
-    fn of<T: ArrowPrimitiveType>(values: &ArrayRef, row: usize) -> Option<T::Native> {
+    fn value_at<T: ArrowPrimitiveType>(values: &ArrayRef, row: usize) -> Option<T::Native> {
         Some(values.as_primitive_opt::<T>()?.value(row))
     }
     match values.data_type() {
         DataType::Float64 => {
-            let bits = |values, row| of::<Float64Type>(values, row).map(f64::to_bits);
+            let bits = |values, row| value_at::<Float64Type>(values, row).map(f64::to_bits);
             bits(values, row) > bits(others, other)
         }
-        DataType::Int64 => of::<Int64Type>(values, row) > of::<Int64Type>(others, other),
-        DataType::UInt64 => of::<UInt64Type>(values, row) > of::<UInt64Type>(others, other),
+        DataType::Int64 => {
+            value_at::<Int64Type>(values, row) > value_at::<Int64Type>(others, other)
+        }
+        DataType::UInt64 => {
+            value_at::<UInt64Type>(values, row) > value_at::<UInt64Type>(others, other)
+        }
         DataType::Boolean => {
             let value = |values: &ArrayRef, row| Some(values.as_boolean_opt()?.value(row));
             value(values, row) > value(others, other)
@@ -334,25 +341,25 @@ fn is_larger(values: &ArrayRef, row: usize, others: &ArrayRef, other: usize) -> 
     }
 }
 
-fn column_of(
+fn build_column(
     sources: &[&Rows],
     id: ColumnId,
     winners: &[Option<(usize, usize, Version)>],
-    kept: &[usize],
+    live_rows: &[usize],
     row_versions: &[Version],
 ) -> Option<Column> {
-    if kept.iter().all(|row| winners[*row].is_none()) {
+    if live_rows.iter().all(|row| winners[*row].is_none()) {
         return None;
     }
     let mut arrays = arrays(sources, id)?;
     // An additional array with a single null, for rows without a value.
-    let none = arrays.len();
+    let null_source = arrays.len();
     arrays.push(new_null_array(arrays[0].data_type(), 1));
-    let indices: Vec<(usize, usize)> = kept
+    let indices: Vec<(usize, usize)> = live_rows
         .iter()
-        .map(|row| winners[*row].map_or((none, 0), |(source, row, _)| (source, row)))
+        .map(|row| winners[*row].map_or((null_source, 0), |(source, row, _)| (source, row)))
         .collect();
-    let value_versions: Vec<Version> = kept
+    let value_versions: Vec<Version> = live_rows
         .iter()
         .map(|row| match winners[*row] {
             Some((_, _, version)) if version != row_versions[*row] => version,
@@ -364,7 +371,7 @@ fn column_of(
         .any(|version| *version != Version::ZERO);
     Some(Column {
         id,
-        values: pick(&arrays, &indices),
+        values: interleave_arrays(&arrays, &indices),
         value_versions: any_value_versions.then_some(value_versions),
     })
 }

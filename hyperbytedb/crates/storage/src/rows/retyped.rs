@@ -12,7 +12,7 @@ use arrow_select::nullif::nullif;
 use points::FieldType;
 
 use crate::rows::cast::cast;
-use crate::rows::convert::or_else;
+use crate::rows::convert::coalesce;
 use crate::rows::{Column, ColumnId, Rows};
 
 /// A field with values of other types than its declared one.
@@ -31,7 +31,7 @@ pub struct MixedField(pub Vec<ColumnId>);
 
 /// The fields of a table that have more than one column; nearly always none.
 #[derive(Debug, Clone, Default)]
-pub struct Retyped {
+pub struct MultiTypeFields {
     pub declared: Vec<RetypedField>,
     pub mixed: Vec<MixedField>,
 }
@@ -80,7 +80,7 @@ impl MixedField {
 impl RetypedField {
     /// The field's columns, without values that a later one of another type has overwritten.
     #[must_use]
-    pub fn latest(&self, rows: &Rows) -> Vec<Column> {
+    pub fn latest_columns(&self, rows: &Rows) -> Vec<Column> {
         let columns: Vec<&Column> = self
             .sources
             .iter()
@@ -90,12 +90,12 @@ impl RetypedField {
             return columns.into_iter().cloned().collect();
         }
         let winner = |row: usize| {
-            let present = columns.iter().filter(|own| own.values.is_valid(row));
+            let present = columns.iter().filter(|column| column.values.is_valid(row));
             // Of equal versions the first type wins.
             present
                 .rev()
-                .max_by_key(|own| rows.value_version(own, row))
-                .map(|own| own.id)
+                .max_by_key(|column| rows.value_version(column, row))
+                .map(|column| column.id)
         };
         let winners: Vec<Option<ColumnId>> = (0..rows.len()).map(winner).collect();
         let without_losers =
@@ -104,7 +104,7 @@ impl RetypedField {
     }
 }
 
-impl Retyped {
+impl MultiTypeFields {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.declared.is_empty() && self.mixed.is_empty()
@@ -117,16 +117,16 @@ impl Retyped {
         fields.any(|field| field.target != column && field.sources.contains(&column))
     }
 
-    /// Returns true if a source with the columns that `has` selects holds a field in several types.
-    pub fn has_competing(&self, has: impl Fn(ColumnId) -> bool) -> bool {
+    /// Returns true if a source with the columns that `has_column` selects holds a field in several types.
+    pub fn has_competing_columns(&self, has_column: impl Fn(ColumnId) -> bool) -> bool {
         let declared = self.declared.iter().map(|field| &field.sources);
         let mut fields = declared.chain(self.mixed.iter().map(|field| &field.0));
-        fields.any(|columns| columns.iter().filter(|id| has(**id)).count() > 1)
+        fields.any(|columns| columns.iter().filter(|id| has_column(**id)).count() > 1)
     }
 
     /// All stored columns of the multi-type fields to which the given columns belong.
     #[must_use]
-    pub fn competitors(&self, columns: &[ColumnId]) -> Vec<ColumnId> {
+    pub fn competing_columns(&self, columns: &[ColumnId]) -> Vec<ColumnId> {
         let declared = self.declared.iter();
         let declared = declared.filter(|field| columns.contains(&field.target));
         let mixed = self.mixed.iter().map(|field| &field.0);
@@ -137,8 +137,8 @@ impl Retyped {
 
     /// The stored columns that decide the values of some columns.
     #[must_use]
-    pub fn sources_of<'a>(&self, columns: &'a [ColumnId]) -> Cow<'a, [ColumnId]> {
-        let mut sources = self.competitors(columns);
+    pub fn source_columns<'a>(&self, columns: &'a [ColumnId]) -> Cow<'a, [ColumnId]> {
+        let mut sources = self.competing_columns(columns);
         if sources.is_empty() {
             return Cow::Borrowed(columns);
         }
@@ -164,11 +164,11 @@ impl Retyped {
     #[must_use]
     pub fn cast(&self, mut rows: Rows) -> Rows {
         for field in &self.declared {
-            let latest = field.latest(&rows).into_iter();
+            let latest = field.latest_columns(&rows).into_iter();
             let casts = latest.map(|column| cast(&column.values, field.field_type));
-            // `or_else` fails only for arrays of different types or lengths.
-            let either = |one: ArrayRef, other| or_else(&one, &other).unwrap_or(one);
-            let column = casts.reduce(either).map(|values| Column {
+            // `coalesce` fails only for arrays of different types or lengths.
+            let combine = |first: ArrayRef, second| coalesce(&first, &second).unwrap_or(first);
+            let column = casts.reduce(combine).map(|values| Column {
                 id: field.target,
                 values,
                 value_versions: None,
@@ -185,7 +185,7 @@ impl Retyped {
     /// later ones.
     pub fn remove_overwritten(&self, rows: &mut Rows) {
         for field in &self.declared {
-            let mut latest = field.latest(rows);
+            let mut latest = field.latest_columns(rows);
             latest.retain(|column| column.values.null_count() < rows.len());
             replace(rows, &field.sources, latest);
         }

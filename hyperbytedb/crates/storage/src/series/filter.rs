@@ -5,7 +5,7 @@ use regex_syntax::hir::literal::{ExtractKind, Extractor};
 use regex_syntax::hir::{Hir, Look};
 
 use crate::series::tag_index::{SeriesSet, TagValues};
-use crate::series::{SeriesIndex, pairs};
+use crate::series::{SeriesIndex, tag_pairs};
 
 /// A condition on tags. A missing tag has the empty value.
 #[derive(Debug, Clone)]
@@ -36,12 +36,12 @@ pub struct ValuePattern {
 }
 
 /// Up to this number of series, testing each one is faster than going through the values of a tag.
-const FEW: u64 = if cfg!(test) { 4 } else { 256 };
+const MAX_SERIES_TO_TEST: u64 = if cfg!(test) { 4 } else { 256 };
 
 impl ValuePattern {
     #[must_use]
     pub fn new(regex: Regex) -> Self {
-        let prefixes = prefixes_of(regex.as_str());
+        let prefixes = literal_prefixes(regex.as_str());
         Self { regex, prefixes }
     }
 
@@ -54,13 +54,13 @@ impl ValuePattern {
     fn visit(
         &self,
         values: &TagValues,
-        matched: &mut dyn FnMut(&crate::series::tag_index::Postings),
+        on_match: &mut dyn FnMut(&crate::series::tag_index::Postings),
     ) {
         match &self.prefixes {
             None => {
                 for (value, postings) in values.iter() {
                     if self.regex.is_match(value) {
-                        matched(postings);
+                        on_match(postings);
                     }
                 }
             }
@@ -68,7 +68,7 @@ impl ValuePattern {
                 for prefix in prefixes {
                     for (value, postings) in values.with_prefix(prefix) {
                         if self.regex.is_match(value) {
-                            matched(postings);
+                            on_match(postings);
                         }
                     }
                 }
@@ -79,24 +79,24 @@ impl ValuePattern {
 
 /// The prefixes of all texts that the pattern matches, if it is anchored at the beginning. Dashboards write "one of
 /// these" as `^(a1|b2)$`.
-fn prefixes_of(pattern: &str) -> Option<Vec<String>> {
+fn literal_prefixes(pattern: &str) -> Option<Vec<String>> {
     let hir: Hir = regex_syntax::parse(pattern).ok()?;
     if !hir.properties().look_set_prefix().contains(Look::Start) {
         return None;
     }
     let mut extractor = Extractor::new();
     extractor.kind(ExtractKind::Prefix);
-    let found = extractor.extract(&hir);
-    let mut prefixes = found
+    let sequence = extractor.extract(&hir);
+    let mut prefixes = sequence
         .literals()?
         .iter()
         .map(|literal| String::from_utf8(literal.as_bytes().to_vec()).ok())
         .collect::<Option<Vec<String>>>()?;
     prefixes.sort();
     // In sorted order, a prefix stands directly before the texts that it begins.
-    prefixes.dedup_by(|next, kept| next.starts_with(kept.as_str()));
-    let tells_nothing = prefixes.iter().any(String::is_empty);
-    (!tells_nothing).then_some(prefixes)
+    prefixes.dedup_by(|next, previous| next.starts_with(previous.as_str()));
+    let has_empty_prefix = prefixes.iter().any(String::is_empty);
+    (!has_empty_prefix).then_some(prefixes)
 }
 
 impl SeriesFilter {
@@ -119,8 +119,11 @@ impl SeriesFilter {
     /// Returns true if a series with these tags matches. `value` returns the value of a tag, empty if it is missing.
     pub fn matches<'v>(&self, value: &dyn Fn(&str) -> &'v str) -> bool {
         match self {
-            SeriesFilter::Const(all) => *all,
-            SeriesFilter::Equal { key, value: wanted } => value(key) == wanted,
+            SeriesFilter::Const(result) => *result,
+            SeriesFilter::Equal {
+                key,
+                value: expected,
+            } => value(key) == expected,
             SeriesFilter::Match { key, pattern } => pattern.is_match(value(key)),
             SeriesFilter::EqualKeys(left, right) => value(left) == value(right),
             SeriesFilter::Not(inner) => !inner.matches(value),
@@ -132,10 +135,10 @@ impl SeriesFilter {
     /// Returns true if the series with this key matches.
     #[must_use]
     pub fn matches_key(&self, key: &[u8]) -> bool {
-        let tags: Vec<_> = pairs(key).collect();
-        self.matches(&|wanted| {
-            let found = tags.iter().find(|(tag, _)| tag == wanted);
-            found.map_or("", |(_, value)| value)
+        let tags: Vec<_> = tag_pairs(key).collect();
+        self.matches(&|tag_key| {
+            let pair = tags.iter().find(|(tag, _)| tag == tag_key);
+            pair.map_or("", |(_, value)| value)
         })
     }
 
@@ -160,101 +163,101 @@ impl SeriesIndex {
         match filter {
             SeriesFilter::Const(true) => self.live().clone(),
             SeriesFilter::Const(false) => SeriesSet::new(),
-            SeriesFilter::Equal { key, value } => self.equal(key, value),
-            SeriesFilter::Match { key, pattern } => self.matching(key, pattern),
-            SeriesFilter::EqualKeys(left, right) => self.equal_keys(left, right),
+            SeriesFilter::Equal { key, value } => self.select_equal(key, value),
+            SeriesFilter::Match { key, pattern } => self.select_matching(key, pattern),
+            SeriesFilter::EqualKeys(left, right) => self.select_equal_keys(left, right),
             SeriesFilter::Not(inner) => self.live() - self.select(inner),
-            SeriesFilter::And(parts) => self.all_of(parts),
+            SeriesFilter::And(parts) => self.select_all(parts),
             SeriesFilter::Or(parts) => {
-                let mut any = SeriesSet::new();
+                let mut matched = SeriesSet::new();
                 for part in parts {
-                    any |= self.select(part);
+                    matched |= self.select(part);
                 }
-                any
+                matched
             }
         }
     }
 
-    fn all_of(&self, parts: &[SeriesFilter]) -> SeriesSet {
+    fn select_all(&self, parts: &[SeriesFilter]) -> SeriesSet {
         let mut parts: Vec<&SeriesFilter> = parts.iter().collect();
         parts.sort_by_key(|part| part.cost());
         let mut parts = parts.into_iter();
         let Some(first) = parts.next() else {
             return self.live().clone();
         };
-        let mut all = self.select(first);
+        let mut matched = self.select(first);
         for part in parts {
-            if all.len() <= FEW {
-                all = all
+            if matched.len() <= MAX_SERIES_TO_TEST {
+                matched = matched
                     .into_iter()
                     .filter(|id| part.matches_key(self.key(*id)))
                     .collect();
             } else {
-                all &= self.select(part);
+                matched &= self.select(part);
             }
         }
-        all
+        matched
     }
 
     /// The series that lack a tag.
-    fn without(&self, key: &str) -> SeriesSet {
+    fn select_without_tag(&self, key: &str) -> SeriesSet {
         match self.index().values(key) {
             None => self.live().clone(),
             Some(values) => self.live() - values.series(),
         }
     }
 
-    fn equal(&self, key: &str, value: &str) -> SeriesSet {
-        let mut found = if value.is_empty() {
-            self.without(key)
+    fn select_equal(&self, key: &str, value: &str) -> SeriesSet {
+        let mut matched = if value.is_empty() {
+            self.select_without_tag(key)
         } else {
             SeriesSet::new()
         };
         if let Some(values) = self.index().values(key)
             && let Some(postings) = values.get(value)
         {
-            postings.add_to(&mut found);
+            postings.add_to(&mut matched);
         }
-        found
+        matched
     }
 
-    fn matching(&self, key: &str, pattern: &ValuePattern) -> SeriesSet {
-        let mut found = if pattern.is_match("") {
-            self.without(key)
+    fn select_matching(&self, key: &str, pattern: &ValuePattern) -> SeriesSet {
+        let mut matched = if pattern.is_match("") {
+            self.select_without_tag(key)
         } else {
             SeriesSet::new()
         };
         let Some(values) = self.index().values(key) else {
-            return found;
+            return matched;
         };
         // Single series are sorted together first: a set is built faster from ascending ids.
-        let mut lone = Vec::new();
+        let mut single_ids = Vec::new();
         pattern.visit(values, &mut |postings| match postings {
-            crate::series::tag_index::Postings::One(id) => lone.push(*id),
-            postings => postings.add_to(&mut found),
+            crate::series::tag_index::Postings::One(id) => single_ids.push(*id),
+            postings => postings.add_to(&mut matched),
         });
-        lone.sort_unstable();
-        found.extend(lone);
-        found
+        single_ids.sort_unstable();
+        matched.extend(single_ids);
+        matched
     }
 
-    fn equal_keys(&self, left: &str, right: &str) -> SeriesSet {
+    fn select_equal_keys(&self, left: &str, right: &str) -> SeriesSet {
         if left == right {
             return self.live().clone();
         }
-        let mut found = self.without(left) & self.without(right);
+        let mut matched = self.select_without_tag(left) & self.select_without_tag(right);
         let (Some(left), Some(right)) = (self.index().values(left), self.index().values(right))
         else {
-            return found;
+            return matched;
         };
         for (value, postings) in left.iter() {
             if let Some(other) = right.get(value) {
                 let mut series = SeriesSet::new();
                 postings.add_to(&mut series);
-                found |= other.common(&series);
+                matched |= other.intersection(&series);
             }
         }
-        found
+        matched
     }
 }
 
@@ -263,11 +266,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pattern_from_the_beginning_tells_what_values_begin_with() {
-        let prefixes = |pattern| prefixes_of(pattern);
-        let some = |list: &[&str]| Some(list.iter().map(|text| (*text).to_owned()).collect());
-        assert_eq!(prefixes("^(b2|a1)$"), some(&["a1", "b2"]));
-        assert_eq!(prefixes("^a(b|bc)"), some(&["ab"]));
+    fn anchored_pattern_yields_literal_prefixes() {
+        let prefixes = |pattern| literal_prefixes(pattern);
+        let expected = |list: &[&str]| Some(list.iter().map(|text| (*text).to_owned()).collect());
+        assert_eq!(prefixes("^(b2|a1)$"), expected(&["a1", "b2"]));
+        assert_eq!(prefixes("^a(b|bc)"), expected(&["ab"]));
         assert_eq!(prefixes("a"), None);
         assert_eq!(prefixes("^a|b"), None);
         assert_eq!(prefixes("^a*"), None);
@@ -276,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn only_values_that_can_match_are_tried() {
+    fn anchored_pattern_tests_only_prefixed_values() {
         let mut index = SeriesIndex::default();
         for i in 0..20_000 {
             let tags = points::TagSet(vec![("host".into(), format!("host{i:05}"))]);
@@ -284,11 +287,11 @@ mod tests {
         }
         let pattern = ValuePattern::new(Regex::new("^(host00017|host1999.)$").unwrap());
         let values = index.index().values("host").unwrap();
-        let mut tried = 0;
+        let mut tested_count = 0;
         for prefix in pattern.prefixes.as_ref().unwrap() {
-            tried += values.with_prefix(prefix).count();
+            tested_count += values.with_prefix(prefix).count();
         }
-        assert_eq!(tried, 11);
+        assert_eq!(tested_count, 11);
         let filter = SeriesFilter::Match {
             key: "host".into(),
             pattern,

@@ -7,7 +7,7 @@ use crate::series::tag_index::{SeriesSet, TagValues};
 use crate::series::{SeriesId, SeriesIndex};
 
 /// Up to this number of series, their keys are compared directly.
-const SORTED_MAX: u64 = if cfg!(test) { 4 } else { 1024 };
+const MAX_DIRECT_SORT: u64 = if cfg!(test) { 4 } else { 1024 };
 
 impl SeriesIndex {
     /// Calls `visit` for each series of a set in the order of keys, until it returns false; then returns false, too.
@@ -26,22 +26,22 @@ impl SeriesIndex {
         after: Option<&str>,
         visit: &mut dyn FnMut(SeriesId) -> bool,
     ) -> bool {
-        if series.len() <= SORTED_MAX {
-            return self.sort(&series, visit);
+        if series.len() <= MAX_DIRECT_SORT {
+            return self.sort_and_visit(&series, visit);
         }
         let keys = self.index().keys_after(after);
         let mut shortest = series.clone();
         for (_, values) in keys.clone() {
             shortest -= values.series();
         }
-        if !self.sort(&shortest, visit) {
+        if !self.sort_and_visit(&shortest, visit) {
             return false;
         }
         let mut rest = series - shortest;
         for (key, values) in keys {
-            let here = &rest & values.series();
-            rest -= &here;
-            if !here.is_empty() && !self.walk_values(&here, key, values, visit) {
+            let with_tag = &rest & values.series();
+            rest -= &with_tag;
+            if !with_tag.is_empty() && !self.walk_values(&with_tag, key, values, visit) {
                 return false;
             }
             if rest.is_empty() {
@@ -60,23 +60,23 @@ impl SeriesIndex {
     ) -> bool {
         // For few series, going through very many values takes longer than comparing keys.
         if series.len() < values.len() as u64 / 16 {
-            return self.sort(series, visit);
+            return self.sort_and_visit(series, visit);
         }
-        let mut left = series.len();
+        let mut remaining = series.len();
         for (_, postings) in values.iter() {
-            let part = postings.common(series);
-            left -= part.len();
+            let part = postings.intersection(series);
+            remaining -= part.len();
             if !part.is_empty() && !self.walk(part, Some(key), visit) {
                 return false;
             }
-            if left == 0 {
+            if remaining == 0 {
                 break;
             }
         }
         true
     }
 
-    fn sort(&self, series: &SeriesSet, visit: &mut dyn FnMut(SeriesId) -> bool) -> bool {
+    fn sort_and_visit(&self, series: &SeriesSet, visit: &mut dyn FnMut(SeriesId) -> bool) -> bool {
         let mut ids: Vec<SeriesId> = series.iter().collect();
         ids.sort_unstable_by(|a, b| self.key(*a).cmp(self.key(*b)));
         ids.into_iter().all(visit)
@@ -99,14 +99,14 @@ impl SeriesIndex {
         };
         if series.len() < values.len() as u64 / 16 {
             let with_tag = (series & values.series()).into_iter();
-            let found: std::collections::BTreeSet<_> =
+            let distinct_values: std::collections::BTreeSet<_> =
                 with_tag.map(|id| self.tag(id, key)).collect();
-            found.iter().all(|value| visit(value));
+            distinct_values.iter().all(|value| visit(value));
             return;
         }
         values
             .iter()
-            .filter(|(_, postings)| postings.meets(series))
+            .filter(|(_, postings)| postings.intersects(series))
             .all(|(value, _)| visit(value));
     }
 
@@ -120,11 +120,11 @@ impl SeriesIndex {
     pub fn tag_keys(
         &self,
         series: Option<&SeriesSet>,
-        is_wanted: impl Fn(&str) -> bool,
+        filter: impl Fn(&str) -> bool,
     ) -> impl Iterator<Item = &str> {
         self.index()
             .keys()
-            .filter(move |(key, _)| is_wanted(key))
+            .filter(move |(key, _)| filter(key))
             .filter(move |(_, values)| series.is_none_or(|set| !set.is_disjoint(values.series())))
             .map(|(key, _)| key)
     }
@@ -142,38 +142,38 @@ impl SeriesIndex {
         &self,
         series: &SeriesSet,
         keys: &[String],
-        before: &mut Vec<String>,
+        prefix: &mut Vec<String>,
         groups: &mut Vec<(Vec<String>, Vec<SeriesId>)>,
     ) {
-        let Some((key, others)) = keys.split_first() else {
-            groups.push((before.clone(), series.iter().collect()));
+        let Some((key, remaining_keys)) = keys.split_first() else {
+            groups.push((prefix.clone(), series.iter().collect()));
             return;
         };
         let values = self.index().values(key);
         if series.len() < 4 * values.map_or(0, TagValues::len) as u64 {
             let mut members: BTreeMap<Vec<String>, Vec<SeriesId>> = BTreeMap::new();
             for id in series {
-                let own = keys.iter().map(|key| self.tag(id, key).into_owned());
-                members.entry(own.collect()).or_default().push(id);
+                let tag_values = keys.iter().map(|key| self.tag(id, key).into_owned());
+                members.entry(tag_values.collect()).or_default().push(id);
             }
-            for (own, ids) in members {
-                groups.push((before.iter().cloned().chain(own).collect(), ids));
+            for (tag_values, ids) in members {
+                groups.push((prefix.iter().cloned().chain(tag_values).collect(), ids));
             }
             return;
         }
-        let mut enter = |value: &str, part: &SeriesSet| {
+        let mut descend = |value: &str, part: &SeriesSet| {
             if !part.is_empty() {
-                before.push(value.to_owned());
-                self.split(part, others, before, groups);
-                before.pop();
+                prefix.push(value.to_owned());
+                self.split(part, remaining_keys, prefix, groups);
+                prefix.pop();
             }
         };
         let Some(values) = values else {
-            return enter("", series);
+            return descend("", series);
         };
-        enter("", &(series - values.series()));
+        descend("", &(series - values.series()));
         for (value, postings) in values.iter() {
-            enter(value, &postings.common(series));
+            descend(value, &postings.intersection(series));
         }
     }
 }

@@ -7,13 +7,13 @@ use std::ops::Bound;
 use compact_str::CompactString;
 use roaring::RoaringBitmap;
 
-use crate::series::{SeriesId, pairs};
+use crate::series::{SeriesId, tag_pairs};
 
 /// A set of series of one measurement, by number.
 pub type SeriesSet = RoaringBitmap;
 
 /// Up to this number of series, a value keeps a plain list; above it, a compressed set.
-const LIST_MAX: usize = 64;
+const MAX_LIST_LEN: usize = 64;
 
 /// Tag keys and values, with the series that have them. Values without series are removed.
 #[derive(Debug, Clone, Default)]
@@ -35,12 +35,12 @@ pub struct TagValues {
 #[derive(Debug, Clone)]
 pub enum Postings {
     One(SeriesId),
-    Many(Box<Ids>),
+    Many(Box<PostingList>),
 }
 
 /// Several series.
 #[derive(Debug, Clone)]
-pub enum Ids {
+pub enum PostingList {
     /// Sorted.
     List(Vec<SeriesId>),
     Set(SeriesSet),
@@ -49,7 +49,7 @@ pub enum Ids {
 impl TagIndex {
     /// Adds a series by its key.
     pub fn insert(&mut self, id: SeriesId, key: &[u8]) {
-        for (tag, value) in pairs(key) {
+        for (tag, value) in tag_pairs(key) {
             match self.keys.get_mut(&*tag) {
                 Some(values) => values.insert(&value, id),
                 None => {
@@ -63,7 +63,7 @@ impl TagIndex {
 
     /// Removes a series.
     pub fn remove(&mut self, id: SeriesId, key: &[u8]) {
-        for (tag, value) in pairs(key) {
+        for (tag, value) in tag_pairs(key) {
             let Some(values) = self.keys.get_mut(&*tag) else {
                 continue;
             };
@@ -108,8 +108,8 @@ impl TagValues {
         }
         match self.values.entry(CompactString::new(value)) {
             Entry::Occupied(mut postings) => postings.get_mut().insert(id),
-            Entry::Vacant(place) => {
-                place.insert(Postings::One(id));
+            Entry::Vacant(entry) => {
+                entry.insert(Postings::One(id));
             }
         }
     }
@@ -163,21 +163,21 @@ impl TagValues {
 impl Postings {
     fn insert(&mut self, id: SeriesId) {
         match self {
-            Postings::One(own) if *own == id => {}
-            Postings::One(own) => {
-                let list = vec![id.min(*own), id.max(*own)];
-                *self = Postings::Many(Box::new(Ids::List(list)));
+            Postings::One(existing) if *existing == id => {}
+            Postings::One(existing) => {
+                let list = vec![id.min(*existing), id.max(*existing)];
+                *self = Postings::Many(Box::new(PostingList::List(list)));
             }
             Postings::Many(ids) => match &mut **ids {
-                Ids::List(list) => {
-                    if let Err(at) = list.binary_search(&id) {
-                        list.insert(at, id);
+                PostingList::List(list) => {
+                    if let Err(index) = list.binary_search(&id) {
+                        list.insert(index, id);
                     }
-                    if list.len() > LIST_MAX {
-                        **ids = Ids::Set(list.iter().copied().collect());
+                    if list.len() > MAX_LIST_LEN {
+                        **ids = PostingList::Set(list.iter().copied().collect());
                     }
                 }
-                Ids::Set(set) => {
+                PostingList::Set(set) => {
                     set.insert(id);
                 }
             },
@@ -187,15 +187,15 @@ impl Postings {
     /// Removes a series; returns true if none is left.
     fn remove(&mut self, id: SeriesId) -> bool {
         match self {
-            Postings::One(own) => *own == id,
+            Postings::One(existing) => *existing == id,
             Postings::Many(ids) => match &mut **ids {
-                Ids::List(list) => {
-                    if let Ok(at) = list.binary_search(&id) {
-                        list.remove(at);
+                PostingList::List(list) => {
+                    if let Ok(index) = list.binary_search(&id) {
+                        list.remove(index);
                     }
                     list.is_empty()
                 }
-                Ids::Set(set) => {
+                PostingList::Set(set) => {
                     set.remove(id);
                     set.is_empty()
                 }
@@ -209,8 +209,8 @@ impl Postings {
         match self {
             Postings::One(_) => 1,
             Postings::Many(ids) => match &**ids {
-                Ids::List(list) => list.len() as u64,
-                Ids::Set(set) => set.len(),
+                PostingList::List(list) => list.len() as u64,
+                PostingList::Set(set) => set.len(),
             },
         }
     }
@@ -222,33 +222,33 @@ impl Postings {
                 series.insert(*id);
             }
             Postings::Many(ids) => match &**ids {
-                Ids::List(list) => series.extend(list),
-                Ids::Set(set) => *series |= set,
+                PostingList::List(list) => series.extend(list),
+                PostingList::Set(set) => *series |= set,
             },
         }
     }
 
     /// The series that are also in a set.
     #[must_use]
-    pub fn common(&self, series: &SeriesSet) -> SeriesSet {
+    pub fn intersection(&self, series: &SeriesSet) -> SeriesSet {
         let within = |id: &&SeriesId| series.contains(**id);
         match self {
             Postings::One(id) => [id].into_iter().filter(within).collect(),
             Postings::Many(ids) => match &**ids {
-                Ids::List(list) => list.iter().filter(within).collect(),
-                Ids::Set(set) => set & series,
+                PostingList::List(list) => list.iter().filter(within).collect(),
+                PostingList::Set(set) => set & series,
             },
         }
     }
 
     /// Returns true if one of the series is in a set.
     #[must_use]
-    pub fn meets(&self, series: &SeriesSet) -> bool {
+    pub fn intersects(&self, series: &SeriesSet) -> bool {
         match self {
             Postings::One(id) => series.contains(*id),
             Postings::Many(ids) => match &**ids {
-                Ids::List(list) => list.iter().any(|id| series.contains(*id)),
-                Ids::Set(set) => !set.is_disjoint(series),
+                PostingList::List(list) => list.iter().any(|id| series.contains(*id)),
+                PostingList::Set(set) => !set.is_disjoint(series),
             },
         }
     }
@@ -259,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lone_value_is_small() {
+    fn single_series_value_needs_no_allocation() {
         assert_eq!(size_of::<CompactString>(), 24);
         // `insert` relies on this size.
         let value = "a".repeat(size_of::<CompactString>());
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn short_and_long_values_are_ordered_as_text() {
+    fn inline_and_heap_values_sort_as_text() {
         let long = "é".repeat(12);
         let mut values = TagValues::default();
         for (id, value) in ["b", &long, "", "a", &"a".repeat(24), &"a".repeat(25)]
@@ -278,8 +278,8 @@ mod tests {
             values.insert(value, id as SeriesId);
             values.insert(value, id as SeriesId + 10);
         }
-        let found: Vec<&str> = values.iter().map(|(value, _)| value).collect();
-        assert!(found.is_sorted() && found.len() == 6, "{found:?}");
+        let actual: Vec<&str> = values.iter().map(|(value, _)| value).collect();
+        assert!(actual.is_sorted() && actual.len() == 6, "{actual:?}");
         assert_eq!(values.get(&long).map(Postings::len), Some(2));
         assert_eq!(values.with_prefix("aa").count(), 2);
     }

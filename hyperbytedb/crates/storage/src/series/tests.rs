@@ -72,20 +72,23 @@ struct Model(BTreeSet<Vec<(String, String)>>);
 impl Model {
     fn selected(&self, filter: &SeriesFilter) -> Vec<Tags> {
         let tags = self.0.iter().map(|list| list.iter().cloned().collect());
-        tags.filter(|tags| passes(filter, tags)).collect()
+        tags.filter(|tags| model_matches(filter, tags)).collect()
     }
 }
 
-fn passes(filter: &SeriesFilter, tags: &Tags) -> bool {
+fn model_matches(filter: &SeriesFilter, tags: &Tags) -> bool {
     let value = |key: &String| tags.get(key).cloned().unwrap_or_default();
     match filter {
-        SeriesFilter::Const(all) => *all,
-        SeriesFilter::Equal { key, value: wanted } => value(key) == *wanted,
+        SeriesFilter::Const(result) => *result,
+        SeriesFilter::Equal {
+            key,
+            value: expected,
+        } => value(key) == *expected,
         SeriesFilter::Match { key, pattern } => pattern.is_match(&value(key)),
         SeriesFilter::EqualKeys(left, right) => value(left) == value(right),
-        SeriesFilter::Not(inner) => !passes(inner, tags),
-        SeriesFilter::And(parts) => parts.iter().all(|part| passes(part, tags)),
-        SeriesFilter::Or(parts) => parts.iter().any(|part| passes(part, tags)),
+        SeriesFilter::Not(inner) => !model_matches(inner, tags),
+        SeriesFilter::And(parts) => parts.iter().all(|part| model_matches(part, tags)),
+        SeriesFilter::Or(parts) => parts.iter().any(|part| model_matches(part, tags)),
     }
 }
 
@@ -96,12 +99,12 @@ fn apply(steps: &[(bool, Tags)]) -> (SeriesIndex, Model) {
         let list: Vec<_> = tags.clone().into_iter().collect();
         let key = encode_key(&TagSet(list.clone()));
         if *write {
-            let (_, new) = index.insert(&key);
-            assert_eq!(new, model.0.insert(list));
+            let (_, is_new) = index.insert(&key);
+            assert_eq!(is_new, model.0.insert(list));
         } else {
-            let found = index.find(&key);
-            assert_eq!(found.is_some(), model.0.remove(&list));
-            if let Some(id) = found {
+            let existing = index.find(&key);
+            assert_eq!(existing.is_some(), model.0.remove(&list));
+            if let Some(id) = existing {
                 index.drop_series(id);
             }
         }
@@ -109,71 +112,71 @@ fn apply(steps: &[(bool, Tags)]) -> (SeriesIndex, Model) {
     (index, model)
 }
 
-fn tags_of(index: &SeriesIndex, id: SeriesId) -> Tags {
+fn series_tags(index: &SeriesIndex, id: SeriesId) -> Tags {
     index.tags(id).0.into_iter().collect()
 }
 
 fn sorted(index: &SeriesIndex, series: &SeriesSet) -> Vec<Tags> {
-    let mut found = Vec::new();
+    let mut result = Vec::new();
     index.visit_sorted(series, &mut |id| {
-        found.push(tags_of(index, id));
+        result.push(series_tags(index, id));
         true
     });
-    found
+    result
 }
 
 proptest! {
     #[test]
-    fn the_index_tells_what_a_list_of_all_series_would(steps in steps(), filter in filter()) {
+    fn index_matches_list_model(steps in steps(), filter in filter()) {
         let (index, model) = apply(&steps);
         let series = index.select(&filter);
         // The model sorts like keys: lists of tags compared as lists.
-        let mut meant = model.selected(&filter);
-        meant.sort_by_key(|tags| tags.clone().into_iter().collect::<Vec<_>>());
-        prop_assert_eq!(sorted(&index, &series), meant.clone());
-        let keys: BTreeSet<String> = meant.iter().flat_map(|tags| tags.keys().cloned()).collect();
-        let found: Vec<&str> = index.tag_keys(Some(&series), |_| true).collect();
-        prop_assert_eq!(found, keys.iter().collect::<Vec<_>>());
+        let mut expected = model.selected(&filter);
+        expected.sort_by_key(|tags| tags.clone().into_iter().collect::<Vec<_>>());
+        prop_assert_eq!(sorted(&index, &series), expected.clone());
+        let keys: BTreeSet<String> = expected.iter().flat_map(|tags| tags.keys().cloned()).collect();
+        let actual: Vec<&str> = index.tag_keys(Some(&series), |_| true).collect();
+        prop_assert_eq!(actual, keys.iter().collect::<Vec<_>>());
         for key in KEYS {
-            let values: BTreeSet<String> = meant.iter().filter_map(|tags| tags.get(key).cloned()).collect();
-            let mut found = Vec::new();
+            let values: BTreeSet<String> = expected.iter().filter_map(|tags| tags.get(key).cloned()).collect();
+            let mut actual = Vec::new();
             index.visit_values(key, Some(&series), &mut |value| {
-                found.push(value.to_owned());
+                actual.push(value.to_owned());
                 true
             });
-            prop_assert_eq!(found, values.into_iter().collect::<Vec<_>>());
+            prop_assert_eq!(actual, values.into_iter().collect::<Vec<_>>());
         }
         let dimensions = ["b".to_owned(), "d".to_owned(), "a".to_owned()];
         let mut groups: BTreeMap<Vec<String>, Vec<Tags>> = BTreeMap::new();
-        for tags in &meant {
+        for tags in &expected {
             let values = dimensions.iter().map(|key| tags.get(key).cloned().unwrap_or_default());
             groups.entry(values.collect()).or_default().push(tags.clone());
         }
-        let found: Vec<_> = index.groups(&series, &dimensions).into_iter().map(|(values, ids)| {
+        let actual: Vec<_> = index.groups(&series, &dimensions).into_iter().map(|(values, ids)| {
             let set: SeriesSet = ids.into_iter().collect();
             (values, sorted(&index, &set))
         }).collect();
-        prop_assert_eq!(found, groups.into_iter().collect::<Vec<_>>());
+        prop_assert_eq!(actual, groups.into_iter().collect::<Vec<_>>());
     }
 
     #[test]
-    fn what_no_live_series_has_is_gone(steps in steps()) {
+    fn index_holds_only_tags_of_live_series(steps in steps()) {
         let (index, model) = apply(&steps);
         prop_assert_eq!(index.len(), model.0.len());
         let pairs: BTreeSet<(String, String)> = model.0.iter().flatten().cloned().collect();
-        let mut found = BTreeSet::new();
+        let mut actual = BTreeSet::new();
         for (key, values) in index.index().keys() {
             for (value, postings) in values.iter() {
                 prop_assert!(postings.len() > 0);
-                found.insert((key.to_owned(), value.to_owned()));
+                actual.insert((key.to_owned(), value.to_owned()));
             }
         }
-        prop_assert_eq!(found, pairs);
+        prop_assert_eq!(actual, pairs);
     }
 }
 
 /// 20,000 series, each with a host of its own, in 10 regions.
-fn many() -> SeriesIndex {
+fn large_index() -> SeriesIndex {
     let mut index = SeriesIndex::default();
     for n in 0..20_000_u32 {
         let n = n * 7_919 % 20_000;
@@ -200,62 +203,63 @@ fn keys_read(work: impl FnOnce()) -> usize {
 }
 
 #[test]
-fn filters_look_at_no_series() {
-    let index = many();
+fn filters_do_not_scan_series_keys() {
+    let index = large_index();
     let pattern = ValuePattern::new(Regex::new("^r0[1-9]$").unwrap());
     let key = "region".to_owned();
     let matching = SeriesFilter::Match { key, pattern };
     let both = SeriesFilter::And(vec![matching, equal("host", "host00003").negated()]);
-    let read = keys_read(|| assert_eq!(index.select(&both).len(), 17_999));
-    assert_eq!(read, 0);
+    let key_reads = keys_read(|| assert_eq!(index.select(&both).len(), 17_999));
+    assert_eq!(key_reads, 0);
     // Only one series is left to be tested.
-    let one = SeriesFilter::And(vec![both, equal("host", "host00004")]);
-    let read = keys_read(|| assert_eq!(index.select(&one).len(), 1));
-    assert!(read <= 1, "{read}");
+    let single_host = SeriesFilter::And(vec![both, equal("host", "host00004")]);
+    let key_reads = keys_read(|| assert_eq!(index.select(&single_host).len(), 1));
+    assert!(key_reads <= 1, "{key_reads}");
 }
 
 #[test]
-fn the_first_values_are_found_without_looking_at_all() {
-    let index = many();
+fn visiting_first_values_reads_few_keys() {
+    let index = large_index();
     for series in [None, Some(index.select(&equal("region", "r03")))] {
         let mut seen = 0;
-        let read = keys_read(|| {
+        let key_reads = keys_read(|| {
             index.visit_values("host", series.as_ref(), &mut |_| {
                 seen += 1;
                 seen < 5
             });
         });
-        assert_eq!((seen, read), (5, 0));
+        assert_eq!((seen, key_reads), (5, 0));
     }
     // The values of a few series are read from their keys.
-    let one = index.select(&equal("host", "host00003"));
-    let read = keys_read(|| index.visit_values("region", Some(&one), &mut |value| value == "r03"));
-    assert!(read <= 1, "{read}");
+    let single_host = index.select(&equal("host", "host00003"));
+    let key_reads =
+        keys_read(|| index.visit_values("region", Some(&single_host), &mut |value| value == "r03"));
+    assert!(key_reads <= 1, "{key_reads}");
 }
 
 #[test]
-fn the_first_series_are_found_without_sorting_all() {
-    let index = many();
+fn visiting_first_series_does_not_sort_all() {
+    let index = large_index();
     let mut first = Vec::new();
-    let read = keys_read(|| {
+    let key_reads = keys_read(|| {
         index.visit_sorted(index.live(), &mut |id| {
             first.push(id);
             first.len() < 3
         });
     });
-    assert!(read <= 100, "{read}");
+    assert!(key_reads <= 100, "{key_reads}");
     let hosts: Vec<_> = first
         .iter()
-        .map(|id| tags_of(&index, *id)["host"].clone())
+        .map(|id| series_tags(&index, *id)["host"].clone())
         .collect();
     assert_eq!(hosts, ["host00000", "host00001", "host00002"]);
 }
 
 #[test]
-fn groups_of_few_values_look_at_no_series() {
-    let index = many();
-    let read = keys_read(|| {
+fn grouping_by_low_cardinality_tag_reads_no_keys() {
+    let index = large_index();
+    let key_reads = keys_read(|| {
         assert_eq!(index.groups(index.live(), &["region".to_owned()]).len(), 10);
     });
-    assert_eq!(read, 0);
+    assert_eq!(key_reads, 0);
 }

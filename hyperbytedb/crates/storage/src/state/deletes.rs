@@ -11,37 +11,37 @@ use parking_lot::{Condvar, Mutex};
 use crate::error::Result;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
-use crate::table::watch::Watch;
+use crate::table::watch::WriteWatch;
 
 /// A table that a delete matched, and the writes to it since.
-pub(crate) type Watched = (Arc<Table>, Arc<Watch>);
+pub(crate) type WatchedTable = (Arc<Table>, Arc<WriteWatch>);
 
 /// A delete that already hides its points, but has not cleaned up the index yet.
-pub(crate) struct Unsettled {
-    pub stone: Arc<DatabaseTombstone>,
-    pub tables: Vec<Watched>,
+pub(crate) struct PendingDelete {
+    pub tombstone: Arc<DatabaseTombstone>,
+    pub tables: Vec<WatchedTable>,
     ticket: u64,
     /// Receives the result, if anybody waits for it.
-    done: Sender<Result<()>>,
+    reply: Sender<Result<()>>,
 }
 
 /// Passes deletes to the thread that cleans up the index, in order.
-pub(crate) struct Deletes {
+pub(crate) struct DeleteQueue {
     /// `None` ends the thread.
-    queue: Sender<Option<Unsettled>>,
+    queue: Sender<Option<PendingDelete>>,
     stopped: AtomicBool,
     /// The pending deletes, by their order of arrival.
-    unsettled: Mutex<BTreeSet<u64>>,
-    settled: Condvar,
+    pending: Mutex<BTreeSet<u64>>,
+    completed: Condvar,
 }
 
-impl Deletes {
-    pub fn new(queue: Sender<Option<Unsettled>>) -> Self {
+impl DeleteQueue {
+    pub fn new(queue: Sender<Option<PendingDelete>>) -> Self {
         Self {
             queue,
             stopped: AtomicBool::new(false),
-            unsettled: Mutex::default(),
-            settled: Condvar::new(),
+            pending: Mutex::default(),
+            completed: Condvar::new(),
         }
     }
 
@@ -50,29 +50,29 @@ impl Deletes {
     ///
     /// # Errors
     /// When a file is corrupt or the catalog cannot be written.
-    pub fn settle(
+    pub fn schedule_cleanup(
         &self,
-        stone: Arc<DatabaseTombstone>,
-        tables: Vec<Watched>,
-        wait: Duration,
+        tombstone: Arc<DatabaseTombstone>,
+        tables: Vec<WatchedTable>,
+        timeout: Duration,
     ) -> Result<()> {
-        let (done, outcome) = bounded(1);
+        let (reply, outcome) = bounded(1);
         let ticket = {
-            let mut unsettled = self.unsettled.lock();
+            let mut pending = self.pending.lock();
             // It only has to be higher than all pending ones.
-            let ticket = unsettled.last().map_or(0, |last| last + 1);
-            unsettled.insert(ticket);
+            let ticket = pending.last().map_or(0, |last| last + 1);
+            pending.insert(ticket);
             ticket
         };
-        let unsettled = Unsettled {
-            stone,
+        let delete = PendingDelete {
+            tombstone,
             tables,
             ticket,
-            done,
+            reply,
         };
         // Without the thread the engine is stopping, and the next start does the cleanup.
-        let _stopped = self.queue.send(Some(unsettled));
-        outcome.recv_timeout(wait).unwrap_or(Ok(()))
+        let _stopped = self.queue.send(Some(delete));
+        outcome.recv_timeout(timeout).unwrap_or(Ok(()))
     }
 
     /// Ends the thread after the current delete.
@@ -86,22 +86,26 @@ impl Deletes {
     }
 
     /// Records the result of a delete.
-    pub fn note(&self, unsettled: Unsettled, outcome: Result<()>) {
-        self.unsettled.lock().remove(&unsettled.ticket);
-        self.settled.notify_all();
+    pub fn complete(&self, delete: PendingDelete, outcome: Result<()>) {
+        self.pending.lock().remove(&delete.ticket);
+        self.completed.notify_all();
         // If the caller no longer waits, an error is in the log.
-        let _gone = unsettled.done.send(outcome);
+        let _ignored = delete.reply.send(outcome);
     }
 
-    /// Waits until all earlier deletes are cleaned up, or until `most` has passed.
-    pub fn wait(&self, most: Duration) {
-        let until = Instant::now() + most;
-        let mut unsettled = self.unsettled.lock();
-        let Some(last) = unsettled.last().copied() else {
+    /// Waits until all earlier deletes are cleaned up, or until `timeout` has passed.
+    pub fn wait(&self, timeout: Duration) {
+        let deadline = Instant::now() + timeout;
+        let mut pending = self.pending.lock();
+        let Some(last) = pending.last().copied() else {
             return;
         };
-        while unsettled.range(..=last).next().is_some() {
-            if self.settled.wait_until(&mut unsettled, until).timed_out() {
+        while pending.range(..=last).next().is_some() {
+            if self
+                .completed
+                .wait_until(&mut pending, deadline)
+                .timed_out()
+            {
                 return;
             }
         }

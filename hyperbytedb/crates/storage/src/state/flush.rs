@@ -7,21 +7,21 @@ use parking_lot::{Condvar, Mutex};
 
 /// A request to the flush thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct FlushDemand {
-    pub wanted: bool,
+pub(crate) struct FlushRequest {
+    pub requested: bool,
     pub stop: bool,
 }
 
 /// The points in memory, and the flushes that write them into files.
 #[derive(Default)]
-pub(crate) struct Flush {
+pub(crate) struct FlushState {
     /// Held during a whole flush; two never run at once.
     pub running: Mutex<()>,
     pub unflushed_bytes: AtomicUsize,
     /// The arrival of the oldest unflushed point.
-    pub oldest: Mutex<Option<Instant>>,
-    pub demand: Mutex<FlushDemand>,
-    pub demanded: Condvar,
+    pub oldest_unflushed: Mutex<Option<Instant>>,
+    pub request: Mutex<FlushRequest>,
+    pub wakeup: Condvar,
     /// The last time a delete asked for a flush.
     pub last_for_delete: Mutex<Option<Instant>>,
     /// Woken after each flush.
@@ -32,16 +32,16 @@ pub(crate) struct Flush {
     pub has_failed: AtomicBool,
 }
 
-impl Flush {
+impl FlushState {
     /// Wakes the flush thread.
-    pub fn ask(&self) {
-        self.demand.lock().wanted = true;
-        self.demanded.notify_all();
+    pub fn request_flush(&self) {
+        self.request.lock().requested = true;
+        self.wakeup.notify_all();
     }
 
     /// Ends the flush thread.
     pub fn stop(&self) {
-        self.demand.lock().stop = true;
-        self.demanded.notify_all();
+        self.request.lock().stop = true;
+        self.wakeup.notify_all();
     }
 }

@@ -8,7 +8,7 @@ use crate::digest::cache::DigestCache;
 use crate::files::PurgeQueue;
 
 /// File ids, digests, and files that await removal.
-pub(crate) struct Inventory {
+pub(crate) struct FileInventory {
     /// The number of the last file.
     pub last_id: AtomicU64,
     /// The number of the last tombstone.
@@ -21,7 +21,7 @@ pub(crate) struct Inventory {
     pub digests: DigestCache,
 }
 
-impl Inventory {
+impl FileInventory {
     pub fn new(purge: PurgeQueue) -> Self {
         Self {
             last_id: AtomicU64::new(0),

@@ -4,31 +4,31 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use parking_lot::Mutex;
 
-use crate::config::FeedConfig;
-use crate::wal::{Ring, Watermarks};
+use crate::config::ReplicationConfig;
+use crate::wal::{EntryRing, Watermarks};
 
 /// The WAL entries that a node of a cluster offers to the others.
-pub(crate) struct OwnFeed {
-    pub config: FeedConfig,
-    pub ring: Mutex<Ring>,
+pub(crate) struct ReplicationSource {
+    pub config: ReplicationConfig,
+    pub ring: Mutex<EntryRing>,
     /// Local entries up to this one have reached all other nodes, or are kept for them elsewhere.
     pub acknowledged: AtomicU64,
 }
 
-impl OwnFeed {
-    pub fn new(config: FeedConfig) -> Self {
+impl ReplicationSource {
+    pub fn new(config: ReplicationConfig) -> Self {
         Self {
             config,
-            ring: Mutex::new(Ring::new(config.ring_bytes_max, 0)),
+            ring: Mutex::new(EntryRing::new(config.ring_bytes_max, 0)),
             acknowledged: AtomicU64::new(0),
         }
     }
 }
 
 /// The state of the exchange with other nodes.
-pub(crate) struct Replication {
+pub(crate) struct ReplicationState {
     /// The entries for other nodes; `None` on a node without a cluster.
-    pub feed: Option<OwnFeed>,
+    pub source: Option<ReplicationSource>,
     /// The positions up to which the WALs of other nodes have been applied here. Changed under the lock of the
     /// positions.
     pub watermarks: Mutex<Watermarks>,
@@ -36,10 +36,10 @@ pub(crate) struct Replication {
     pub syncing: AtomicBool,
 }
 
-impl Replication {
-    pub fn new(feed: Option<FeedConfig>) -> Self {
+impl ReplicationState {
+    pub fn new(config: Option<ReplicationConfig>) -> Self {
         Self {
-            feed: feed.map(OwnFeed::new),
+            source: config.map(ReplicationSource::new),
             watermarks: Mutex::default(),
             syncing: AtomicBool::new(false),
         }

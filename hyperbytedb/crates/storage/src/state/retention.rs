@@ -8,25 +8,25 @@ use super::EngineState;
 use crate::catalog::CatalogTransaction;
 use crate::clock::trust::{ClockReading, ClockRecord, ClockTrust};
 use crate::error::Result;
-use crate::worker::Signal;
+use crate::worker::WorkerSignal;
 
 #[derive(Default)]
-pub(crate) struct Retention {
-    pub signal: Signal,
+pub(crate) struct RetentionState {
+    pub signal: WorkerSignal,
     /// Held during each search through all files.
     pub running: Mutex<()>,
-    clock: Mutex<WatchedClock>,
+    clock: Mutex<ClockMonitor>,
     is_suspended: AtomicBool,
 }
 
 #[derive(Default)]
-struct WatchedClock {
+struct ClockMonitor {
     trust: ClockTrust,
     /// The record in the catalog.
     stored: Option<ClockRecord>,
 }
 
-impl Retention {
+impl RetentionState {
     /// Returns true while a suspect clock keeps data from expiring.
     pub fn is_suspended(&self) -> bool {
         self.is_suspended.load(Ordering::Relaxed)
@@ -57,27 +57,27 @@ impl EngineState {
             }
         });
         let trust = ClockTrust::resume(record, self.monotonic.now());
-        *self.retention.clock.lock() = WatchedClock { trust, stored };
+        *self.retention.clock.lock() = ClockMonitor { trust, stored };
         self.check_clock();
         Ok(())
     }
 
     /// Compares the wall clock with the expected time, and stores the outcome.
     pub fn check_clock(&self) {
-        self.check_locked(&mut self.retention.clock.lock());
+        self.check_clock_locked(&mut self.retention.clock.lock());
     }
 
     /// Accepts the current time of the wall clock as right.
     pub fn confirm_clock(&self) {
         let mut clock = self.retention.clock.lock();
         clock.trust.confirm(self.read_clocks());
-        self.check_locked(&mut clock);
+        self.check_clock_locked(&mut clock);
     }
 
     /// The time by which data may be expired, in nanoseconds since 1970; `None` while the clock is suspect.
     pub fn expiry_time_ns(&self) -> Option<i64> {
         let mut clock = self.retention.clock.lock();
-        let trusted_ns = self.check_locked(&mut clock);
+        let trusted_ns = self.check_clock_locked(&mut clock);
         if trusted_ns.is_none() && !self.retention.is_suspended.swap(true, Ordering::Relaxed) {
             tracing::error!(
                 hours = clock.trust.hours_ahead(self.read_clocks()),
@@ -96,7 +96,7 @@ impl EngineState {
     }
 
     /// Returns the time if it is trusted.
-    fn check_locked(&self, clock: &mut WatchedClock) -> Option<i64> {
+    fn check_clock_locked(&self, clock: &mut ClockMonitor) -> Option<i64> {
         let now = self.read_clocks();
         let is_trusted = clock.trust.check(now);
         if is_trusted && self.retention.is_suspended.swap(false, Ordering::Relaxed) {

@@ -13,21 +13,21 @@ use crate::catalog::record::{ColumnDef, DeclaredType};
 use crate::clock::Version;
 use crate::files::FileHandle;
 use crate::rows::ColumnId;
-use crate::rows::retyped::{MixedField, Retyped, RetypedField};
+use crate::rows::retyped::{MixedField, MultiTypeFields, RetypedField};
 use crate::table::TableInner;
 use crate::table::tombstone::DatabaseTombstone;
 
 impl TableInner {
     /// The columns of a field, one for each type in which it was written.
     #[must_use]
-    pub fn columns_of(&self, field: &str) -> &[ColumnId] {
+    pub fn field_columns(&self, field: &str) -> &[ColumnId] {
         self.by_name.get(field).map_or(&[], Vec::as_slice)
     }
 
     /// The column of a field in one type.
     #[must_use]
-    pub fn column_of(&self, field: &str, field_type: FieldType) -> Option<ColumnId> {
-        self.columns_of(field)
+    pub fn find_column(&self, field: &str, field_type: FieldType) -> Option<ColumnId> {
+        self.field_columns(field)
             .iter()
             .copied()
             .find(|id| self.columns[*id as usize].field_type == field_type)
@@ -35,7 +35,7 @@ impl TableInner {
 
     /// The column of a field in one type, added if necessary.
     pub fn add_column(&mut self, field: &str, field_type: FieldType) -> ColumnId {
-        if let Some(id) = self.column_of(field, field_type) {
+        if let Some(id) = self.find_column(field, field_type) {
             return id;
         }
         self.schema_changed = true;
@@ -48,7 +48,7 @@ impl TableInner {
             self.by_name.entry(field.to_string()).or_default().push(id);
             return id;
         }
-        let physical = self.free_name(field, field_type);
+        let physical = self.unused_physical_name(field, field_type);
         self.restore_column(ColumnDef {
             name: field.to_string(),
             field_type,
@@ -70,14 +70,18 @@ impl TableInner {
 
     /// Drops the columns of a delete's fields, except those with a later value. `older` lists columns with the numbers
     /// of files that have no later value of them, although they have later values of other fields.
-    pub(crate) fn drop_columns(&mut self, stone: &DatabaseTombstone, older: &[(ColumnId, u64)]) {
-        for field in stone.fields().unwrap_or_default() {
-            let held = self.by_name.remove(field).unwrap_or_default();
-            let (kept, dropped): (Vec<_>, Vec<_>) = held
+    pub(crate) fn drop_columns(
+        &mut self,
+        tombstone: &DatabaseTombstone,
+        older: &[(ColumnId, u64)],
+    ) {
+        for field in tombstone.fields().unwrap_or_default() {
+            let ids = self.by_name.remove(field).unwrap_or_default();
+            let (retained, dropped): (Vec<_>, Vec<_>) = ids
                 .into_iter()
-                .partition(|id| self.has_later_values(*id, stone, older));
-            if !kept.is_empty() {
-                self.by_name.insert(field.clone(), kept);
+                .partition(|id| self.has_later_values(*id, tombstone, older));
+            if !retained.is_empty() {
+                self.by_name.insert(field.clone(), retained);
             }
             self.schema_changed |= !dropped.is_empty();
             self.dropped_columns.extend(dropped);
@@ -102,49 +106,50 @@ impl TableInner {
     fn has_later_values(
         &self,
         column: ColumnId,
-        stone: &DatabaseTombstone,
+        tombstone: &DatabaseTombstone,
         older: &[(ColumnId, u64)],
     ) -> bool {
-        let version = stone.tombstone.version;
+        let version = tombstone.tombstone.version;
         let mut runs = self.memtable.runs().iter().chain(&self.frozen);
-        let mut files = self.files_with_later(column, stone);
+        let mut files = self.files_with_later_values(column, tombstone);
         files.any(|file| !older.contains(&(column, file.id)))
             || runs.any(|run| {
-                let is_spared = !stone.tombstone.hides_version(run.min_version);
+                let is_spared = !tombstone.tombstone.hides_version(run.min_version);
                 run.has_later_values(column, if is_spared { Version::ZERO } else { version })
             })
     }
 
     /// The files that contain a column and have values newer than a delete, in this column or another.
-    pub(crate) fn files_with_later<'a>(
+    pub(crate) fn files_with_later_values<'a>(
         &'a self,
         column: ColumnId,
-        stone: &'a DatabaseTombstone,
+        tombstone: &'a DatabaseTombstone,
     ) -> impl Iterator<Item = &'a Arc<FileHandle>> + use<'a> {
         let physical = &self.columns[column as usize].physical;
         self.files.iter().filter(move |file| {
             let mut columns = file.columns.iter();
-            !stone.hides_versions(file.versions()) && columns.any(|own| own.physical == *physical)
+            !tombstone.hides_versions(file.versions())
+                && columns.any(|file_column| file_column.physical == *physical)
         })
     }
 
     /// The columns for the catalog: without dropped ones that are neither in memory nor in a file.
     #[must_use]
     pub fn recorded_columns(&self) -> Vec<ColumnDef> {
-        let is_held = |id: ColumnId, physical: &str| {
+        let is_stored = |id: ColumnId, physical: &str| {
             let mut runs = self.memtable.runs().iter().chain(&self.frozen);
             let mut columns = self.files.iter().flat_map(|file| &file.columns);
-            columns.any(|own| own.physical == physical)
+            columns.any(|column| column.physical == physical)
                 || runs.any(|run| run.rows.column(id).is_some())
         };
         let columns = (0..).zip(&self.columns).filter(|(id, column)| {
-            !self.dropped_columns.contains(id) || is_held(*id, &column.physical)
+            !self.dropped_columns.contains(id) || is_stored(*id, &column.physical)
         });
         columns.map(|(_, column)| column.clone()).collect()
     }
 
-    fn free_name(&self, field: &str, field_type: FieldType) -> String {
-        let taken = |name: &str| {
+    fn unused_physical_name(&self, field: &str, field_type: FieldType) -> String {
+        let is_taken = |name: &str| {
             name == "time"
                 || name.starts_with(VERSION_COLUMN)
                 || name.starts_with("__tag__")
@@ -152,10 +157,10 @@ impl TableInner {
                 || self.has_physical(name)
         };
         let mut name = field.to_string();
-        if taken(&name) {
+        if is_taken(&name) {
             name = format!("{field}::{field_type}");
         }
-        while taken(&name) {
+        while is_taken(&name) {
             name.push('_');
         }
         name
@@ -168,7 +173,7 @@ impl TableInner {
             return self.columns.iter().any(has_name);
         }
         // Any other physical name is that of its field.
-        let mut candidates = self.columns_of(name).iter().chain(&self.dropped_columns);
+        let mut candidates = self.field_columns(name).iter().chain(&self.dropped_columns);
         candidates.any(|id| has_name(&self.columns[*id as usize]))
     }
 
@@ -194,20 +199,20 @@ impl TableInner {
     /// The columns for a reader, and the fields that have several of them. A declared type that was never
     /// written gets a column behind the stored ones.
     #[must_use]
-    pub fn read_columns(&self) -> (Vec<ColumnDef>, Retyped) {
-        let (mut columns, mut retyped) = (self.columns.clone(), Retyped::default());
+    pub fn read_columns(&self) -> (Vec<ColumnDef>, MultiTypeFields) {
+        let (mut columns, mut retyped) = (self.columns.clone(), MultiTypeFields::default());
         for (field, &DeclaredType(field_type)) in &self.declared_types {
-            let mut sources = self.columns_of(field).to_vec();
-            let type_of = |id: &ColumnId| self.columns[*id as usize].field_type;
-            if sources.iter().all(|id| type_of(id) == field_type) {
+            let mut sources = self.field_columns(field).to_vec();
+            let column_type = |id: &ColumnId| self.columns[*id as usize].field_type;
+            if sources.iter().all(|id| column_type(id) == field_type) {
                 continue;
             }
-            sources.sort_by_key(type_of);
-            let target = self.column_of(field, field_type).unwrap_or_else(|| {
+            sources.sort_by_key(column_type);
+            let target = self.find_column(field, field_type).unwrap_or_else(|| {
                 columns.push(ColumnDef {
                     name: field.clone(),
                     field_type,
-                    physical: self.free_name(field, field_type),
+                    physical: self.unused_physical_name(field, field_type),
                 });
                 columns.len() as ColumnId - 1
             });
@@ -247,15 +252,18 @@ impl TableInner {
     /// The types of fields other than the one in which they are read.
     #[must_use]
     pub fn other_types(&self) -> Vec<(String, FieldType)> {
-        let several = self
+        let multi_type_fields = self
             .by_name
             .iter()
             .filter(|(name, ids)| ids.len() > 1 && self.declared_type(name).is_none());
-        let others = several.flat_map(|(name, ids)| {
+        let others = multi_type_fields.flat_map(|(name, ids)| {
             let types = ids.iter().map(|id| self.columns[*id as usize].field_type);
             let mut types: Vec<FieldType> = types.collect();
             types.sort_unstable();
-            types.into_iter().skip(1).map(|own| (name.clone(), own))
+            types
+                .into_iter()
+                .skip(1)
+                .map(|field_type| (name.clone(), field_type))
         });
         others.collect()
     }
@@ -264,7 +272,7 @@ impl TableInner {
     #[must_use]
     pub fn has_values(&self, column: ColumnId, time: (i64, i64)) -> bool {
         let ColumnDef { name, physical, .. } = &self.columns[column as usize];
-        let is_dropped = |versions| self.tombstones.drop_field(name, versions);
+        let is_dropped = |versions| self.tombstones.is_field_dropped(name, versions);
         let in_file = |file: &Arc<FileHandle>| {
             file.has_values(physical, time) && !is_dropped(file.versions())
         };
@@ -279,19 +287,21 @@ impl TableInner {
         let files = self.files.iter().filter(|file| file.has_rows(time));
         let mut in_files: HashSet<&str> = HashSet::new();
         for file in files {
-            let columns = file.columns.iter().filter(|own| {
-                file.spans_meet(&own.physical, time)
-                    && !self.tombstones.drop_field(&own.name, file.versions())
+            let columns = file.columns.iter().filter(|column| {
+                file.column_spans_overlap(&column.physical, time)
+                    && !self
+                        .tombstones
+                        .is_field_dropped(&column.name, file.versions())
             });
-            in_files.extend(columns.map(|own| own.physical.as_str()));
+            in_files.extend(columns.map(|column| column.physical.as_str()));
         }
         let columns = (0..).zip(&self.columns);
-        let within = columns.filter(|(id, column)| {
+        let overlapping = columns.filter(|(id, column)| {
             let mut runs = self.memtable.runs().iter().chain(&self.frozen);
             !self.dropped_columns.contains(id)
                 && (in_files.contains(column.physical.as_str())
                     || runs.any(|run| run.has_values(*id, time)))
         });
-        within.map(|(_, column)| column).collect()
+        overlapping.map(|(_, column)| column).collect()
     }
 }

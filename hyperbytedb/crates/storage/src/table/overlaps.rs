@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use parking_lot::Mutex;
 
 /// The number of results that a table keeps: those of a few views.
-const FINDINGS_MAX: usize = 64;
+const MAX_ENTRIES: usize = 64;
 
 /// A file or a run, by a number that is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,26 +34,26 @@ impl Overlap {
 
 /// The overlaps that were examined, the most recently used one last. The flag is true if a point occurs twice.
 #[derive(Debug, Default)]
-pub struct KnownOverlaps(Mutex<VecDeque<(Overlap, bool)>>);
+pub struct OverlapCache(Mutex<VecDeque<(Overlap, bool)>>);
 
-impl KnownOverlaps {
+impl OverlapCache {
     /// Whether a point may occur twice in an overlap; `None` if it was not examined.
     #[must_use]
     pub fn has_duplicates(&self, overlap: &Overlap) -> Option<bool> {
-        let mut findings = self.0.lock();
-        let at = findings
+        let mut entries = self.0.lock();
+        let index = entries
             .iter()
-            .rposition(|(known, _)| known.contains(overlap))?;
-        let (known, has_duplicates) = findings.remove(at)?;
-        findings.push_back((known, has_duplicates));
+            .rposition(|(cached, _)| cached.contains(overlap))?;
+        let (cached, has_duplicates) = entries.remove(index)?;
+        entries.push_back((cached, has_duplicates));
         Some(has_duplicates)
     }
 
-    pub fn note(&self, overlap: Overlap, has_duplicates: bool) {
-        let mut findings = self.0.lock();
-        if findings.len() >= FINDINGS_MAX {
-            findings.pop_front();
+    pub fn insert(&self, overlap: Overlap, has_duplicates: bool) {
+        let mut entries = self.0.lock();
+        if entries.len() >= MAX_ENTRIES {
+            entries.pop_front();
         }
-        findings.push_back((overlap, has_duplicates));
+        entries.push_back((overlap, has_duplicates));
     }
 }

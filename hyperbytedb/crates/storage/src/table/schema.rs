@@ -16,7 +16,7 @@ use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
 /// How long the time of a rename is remembered: longer than a statement runs.
-const RENAMES_KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
+const RENAME_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// All databases and tables, behind the engine's lock.
 #[derive(Default)]
@@ -63,10 +63,14 @@ impl Schema {
     /// # Errors
     /// When there is no such database.
     pub fn write_target(&self, name: &str, now_ns: i64) -> Result<&Database> {
-        self.database(name).or_else(|missing| {
-            let had_name =
-                |own: &&Database| own.old_names.get(name).is_some_and(|until| now_ns < *until);
-            self.databases.values().find(had_name).ok_or(missing)
+        self.database(name).or_else(|not_found| {
+            let had_name = |database: &&Database| {
+                database
+                    .old_names
+                    .get(name)
+                    .is_some_and(|until| now_ns < *until)
+            };
+            self.databases.values().find(had_name).ok_or(not_found)
         })
     }
 
@@ -77,8 +81,8 @@ impl Schema {
     /// When a table has taken the name or given it up since.
     pub fn check_name(&self, name: &TableName, since: Instant) -> Result<()> {
         match self.renamed_at.get(name) {
-            Some(at) if *at > since => {
-                Err(StorageError::RenamedMeanwhile(name.measurement.clone()))
+            Some(renamed_at) if *renamed_at > since => {
+                Err(StorageError::ConcurrentRename(name.measurement.clone()))
             }
             _ => Ok(()),
         }
@@ -104,14 +108,16 @@ impl Schema {
     pub(crate) fn set_database(&mut self, database: Database) {
         let now = Instant::now();
         for table in self.tables_affected_by(&database) {
-            let before = table.name();
-            table.follow(&database);
-            if table.name() != before {
-                self.renamed_at.extend([(before, now), (table.name(), now)]);
+            let old_name = table.name();
+            table.sync_with_database(&database);
+            if table.name() != old_name {
+                self.renamed_at
+                    .extend([(old_name, now), (table.name(), now)]);
             }
         }
         if self.renamed_at.len() > 2 * self.renamed_at_pruned {
-            self.renamed_at.retain(|_, at| now - *at < RENAMES_KEPT);
+            self.renamed_at
+                .retain(|_, renamed_at| now - *renamed_at < RENAME_RETENTION);
             self.renamed_at_pruned = self.renamed_at.len();
         }
         self.databases.insert(database.name.clone(), database);
@@ -120,14 +126,14 @@ impl Schema {
     /// The tables whose name or declared types a new record of their database may change.
     fn tables_affected_by(&self, database: &Database) -> Vec<Arc<Table>> {
         let stored_name = database.stored_name();
-        let Some(before) = self.databases.get(&database.name) else {
+        let Some(previous) = self.databases.get(&database.name) else {
             return self.stored_tables(stored_name).cloned().collect();
         };
-        let (old_types, new_types) = (&before.declared_types, &database.declared_types);
+        let (old_types, new_types) = (&previous.declared_types, &database.declared_types);
         let retyped = old_types.keys().chain(new_types.keys());
         let retyped = retyped.filter(|name| old_types.get(*name) != new_types.get(*name));
         let names = &database.measurement_names;
-        let renamed = names.affected_from(before.measurement_names.len());
+        let renamed = names.affected_from(previous.measurement_names.len());
         let tables = renamed
             .chain(retyped.cloned())
             .filter_map(|measurement| self.tables.get(stored_name)?.get(&measurement));
@@ -136,12 +142,12 @@ impl Schema {
 
     #[must_use]
     pub fn table(&self, name: &TableName) -> Option<&Arc<Table>> {
-        self.table_of((&name.database, &name.policy), &name.measurement)
+        self.find_table((&name.database, &name.policy), &name.measurement)
     }
 
     /// As [`Schema::table`], by database, policy and measurement.
     #[must_use]
-    pub fn table_of(
+    pub fn find_table(
         &self,
         (database, policy): (&str, &str),
         measurement: &str,
@@ -154,18 +160,18 @@ impl Schema {
         let record = self.stored_database(&stored.database);
         let table = Table::dropped(stored);
         if let Some(record) = record {
-            table.follow(record);
+            table.sync_with_database(record);
         }
         table
     }
 
     /// The table with a stored name.
     pub(crate) fn stored_table(&self, stored: &TableName) -> Option<&Arc<Table>> {
-        self.stored_table_of((&stored.database, &stored.policy), &stored.measurement)
+        self.find_stored_table((&stored.database, &stored.policy), &stored.measurement)
     }
 
     /// As [`Schema::stored_table`], by database, policy and measurement.
-    pub(crate) fn stored_table_of(
+    pub(crate) fn find_stored_table(
         &self,
         (database, policy): (&str, &str),
         measurement: &str,
@@ -205,7 +211,7 @@ impl Schema {
     pub fn has_client_points(&self, database: &str, policy: &str) -> bool {
         let range = self.migration.as_ref().map(Migration::versions);
         let mut tables = self
-            .of_database(database)
+            .database_tables(database)
             .filter(|table| table.policy() == policy);
         tables.any(|table| {
             let inner = table.read();
@@ -240,17 +246,17 @@ impl Schema {
     }
 
     /// The table with a stored name, created if necessary. A new table gets the tombstones of its database.
-    pub(crate) fn table_or_new(&mut self, stored: &TableName) -> Arc<Table> {
+    pub(crate) fn get_or_create_table(&mut self, stored: &TableName) -> Arc<Table> {
         if let Some(table) = self.stored_table(stored) {
             return table.clone();
         }
         let table = Arc::new(Table::new(stored.clone()));
         if let Some(database) = self.stored_database(&stored.database) {
-            table.follow(database);
+            table.sync_with_database(database);
         }
-        let stones = self.tombstones(&stored.database).iter();
-        for stone in stones.filter(|stone| stone.concerns_table(stored)) {
-            table.write().push_tombstone(stone.clone(), None);
+        let tombstones = self.tombstones(&stored.database).iter();
+        for tombstone in tombstones.filter(|tombstone| tombstone.applies_to_table(stored)) {
+            table.write().push_tombstone(tombstone.clone(), None);
         }
         let measurements = self.tables.entry(stored.database.clone()).or_default();
         let by_policy = measurements.entry(stored.measurement.clone()).or_default();
@@ -271,21 +277,25 @@ impl Schema {
 
     /// The tables of a database that a tombstone applies to.
     #[must_use]
-    pub fn concerned(&self, database: &str, stone: &DatabaseTombstone) -> Vec<Arc<Table>> {
+    pub fn affected_tables(
+        &self,
+        database: &str,
+        tombstone: &DatabaseTombstone,
+    ) -> Vec<Arc<Table>> {
         let tables = self.stored_tables(database);
         tables
-            .filter(|table| stone.concerns_table(&table.stored))
+            .filter(|table| tombstone.applies_to_table(&table.stored_name))
             .cloned()
             .collect()
     }
 
     /// Adds a tombstone to a database and to the tables that it applies to.
-    pub fn push_tombstone(&mut self, database: &str, stone: &Arc<DatabaseTombstone>) {
-        for table in self.concerned(database, stone) {
-            table.write().push_tombstone(stone.clone(), None);
+    pub fn push_tombstone(&mut self, database: &str, tombstone: &Arc<DatabaseTombstone>) {
+        for table in self.affected_tables(database, tombstone) {
+            table.write().push_tombstone(tombstone.clone(), None);
         }
-        let of_database = self.tombstones.entry(database.to_string()).or_default();
-        of_database.push(stone.clone());
+        let tombstones = self.tombstones.entry(database.to_string()).or_default();
+        tombstones.push(tombstone.clone());
     }
 
     /// The numbers of a database's tombstones that a later one covers completely. A delete of all older points that
@@ -293,19 +303,20 @@ impl Schema {
     #[must_use]
     pub fn covered_by(&self, database: &str, later: &DatabaseTombstone) -> Vec<u64> {
         let later = &later.tombstone;
-        let is_covered = |stone: &&Arc<DatabaseTombstone>| {
-            let stone = &stone.tombstone;
-            let is_same_run = later.is_replacement() && stone.version == later.version;
-            (later.hides_version(stone.version) || is_same_run)
-                && later.measurements.covers(&stone.measurements)
-                && (later.measurements == MeasurementScope::All || later.renamed == stone.renamed)
-                && (later.policy.is_none() || later.policy == stone.policy)
-                && (later.series == SeriesPredicate::All || later.series == stone.series)
-                && later.min_time <= stone.min_time
-                && later.max_time >= stone.max_time
+        let is_covered = |tombstone: &&Arc<DatabaseTombstone>| {
+            let tombstone = &tombstone.tombstone;
+            let is_same_run = later.is_replacement() && tombstone.version == later.version;
+            (later.hides_version(tombstone.version) || is_same_run)
+                && later.measurements.covers(&tombstone.measurements)
+                && (later.measurements == MeasurementScope::All
+                    || later.renamed == tombstone.renamed)
+                && (later.policy.is_none() || later.policy == tombstone.policy)
+                && (later.series == SeriesPredicate::All || later.series == tombstone.series)
+                && later.min_time <= tombstone.min_time
+                && later.max_time >= tombstone.max_time
         };
         let covered = self.tombstones(database).iter().filter(is_covered);
-        covered.map(|stone| stone.tombstone.seq).collect()
+        covered.map(|tombstone| tombstone.tombstone.seq).collect()
     }
 
     /// Forgets tombstones of a database by their numbers.
@@ -313,20 +324,20 @@ impl Schema {
         if seqs.is_empty() {
             return;
         }
-        let is_meant = |stone: &DatabaseTombstone| seqs.contains(&stone.tombstone.seq);
+        let is_selected = |tombstone: &DatabaseTombstone| seqs.contains(&tombstone.tombstone.seq);
         if let Some(tombstones) = self.tombstones.get_mut(database) {
-            tombstones.retain(|stone| !is_meant(stone));
+            tombstones.retain(|tombstone| !is_selected(tombstone));
         }
         for table in self.stored_tables(database) {
-            table.write().tombstones.forget(is_meant);
+            table.write().tombstones.forget(is_selected);
         }
     }
 
     /// Forgets all tombstones of a database or of one of its policies, after the points that they hide are gone.
     pub fn drop_tombstones(&mut self, database: &str, policy: Option<&str>) {
         if let Some(tombstones) = self.tombstones.get_mut(database) {
-            let is_other = |stone: &Arc<DatabaseTombstone>| {
-                policy.is_some() && stone.tombstone.policy.as_deref() != policy
+            let is_other = |tombstone: &Arc<DatabaseTombstone>| {
+                policy.is_some() && tombstone.tombstone.policy.as_deref() != policy
             };
             tombstones.retain(is_other);
         }
@@ -339,20 +350,20 @@ impl Schema {
     }
 
     /// Removes tables by their stored names and marks them as dropped, so that holders of old references notice.
-    pub fn remove_tables(&mut self, which: impl Fn(&TableName) -> bool) -> Vec<Arc<Table>> {
+    pub fn remove_tables(&mut self, predicate: impl Fn(&TableName) -> bool) -> Vec<Arc<Table>> {
         let mut removed = Vec::new();
-        let mut stays = |table: &Arc<Table>| {
-            let gone = which(&table.stored);
-            if gone {
+        let mut should_retain = |table: &Arc<Table>| {
+            let is_removed = predicate(&table.stored_name);
+            if is_removed {
                 table.mark_dropped();
                 removed.push(table.clone());
             }
-            !gone
+            !is_removed
         };
         // Removes empty entries, too.
         self.tables.retain(|_, measurements| {
             measurements.retain(|_, tables| {
-                tables.retain(|_, table| stays(table));
+                tables.retain(|_, table| should_retain(table));
                 !tables.is_empty()
             });
             !measurements.is_empty()
@@ -362,7 +373,7 @@ impl Schema {
 
     /// The tables of one measurement, sorted by policy.
     #[must_use]
-    pub fn tables_of(&self, database: &str, measurement: &str) -> Vec<Arc<Table>> {
+    pub fn measurement_tables(&self, database: &str, measurement: &str) -> Vec<Arc<Table>> {
         let tables = self.by_policy(database, measurement);
         tables.map_or_else(Vec::new, |tables| tables.values().cloned().collect())
     }
@@ -370,21 +381,21 @@ impl Schema {
     /// The number of series in a database, over all its policies.
     #[must_use]
     pub fn series_count(&self, database: &str) -> usize {
-        let tables = self.of_database(database);
+        let tables = self.database_tables(database);
         tables.map(|table| table.read().series.len()).sum()
     }
 
     /// The number of tables in a database.
     #[must_use]
     pub fn table_count(&self, database: &str) -> usize {
-        self.of_database(database).count()
+        self.database_tables(database).count()
     }
 
     /// All tables, or those of one database, sorted by measurement and policy.
     pub fn tables(&self, database: Option<&str>) -> Vec<Arc<Table>> {
         match database {
             Some(name) => {
-                let mut tables: Vec<_> = self.of_database(name).cloned().collect();
+                let mut tables: Vec<_> = self.database_tables(name).cloned().collect();
                 if self.databases.get(name).is_some_and(Database::is_altered) {
                     tables.sort_by_cached_key(|table| table.name().measurement.clone());
                 }
@@ -398,7 +409,7 @@ impl Schema {
         }
     }
 
-    fn of_database(&self, name: &str) -> impl Iterator<Item = &Arc<Table>> {
+    fn database_tables(&self, name: &str) -> impl Iterator<Item = &Arc<Table>> {
         let database = self.databases.get(name).into_iter();
         database.flat_map(|database| self.stored_tables(database.stored_name()))
     }

@@ -16,14 +16,20 @@ impl SeriesBounds {
         self.0.lock().remove(database);
     }
 
-    /// Returns true if a database has capacity for `more` series; counts the existing ones only near the limit.
-    pub fn surely_fit(&self, schema: &Schema, database: &str, more: usize, limit: usize) -> bool {
+    /// Returns true if a database has capacity for `additional` series; counts the existing ones only near the limit.
+    pub fn has_capacity(
+        &self,
+        schema: &Schema,
+        database: &str,
+        additional: usize,
+        limit: usize,
+    ) -> bool {
         let mut bounds = self.0.lock();
         // A database that was dropped and created again is counted again when necessary.
         let bound = bounds.entry(database.to_string()).or_insert(usize::MAX);
-        *bound = bound.saturating_add(more);
+        *bound = bound.saturating_add(additional);
         if *bound > limit {
-            *bound = schema.series_count(database).saturating_add(more);
+            *bound = schema.series_count(database).saturating_add(additional);
         }
         *bound <= limit
     }

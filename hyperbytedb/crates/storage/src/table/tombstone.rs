@@ -16,7 +16,7 @@
 //!    then on reads, flushes and compactions leave out what it hides.
 //! 2. A background thread removes the series that have no points left from the index (the index cleanup). The
 //!    statement waits only briefly for it. Statements that list series wait for it, up to a minute.
-//! 3. The space is reclaimed. The retention worker removes files that are hidden completely, and `compaction::clean`
+//! 3. The space is reclaimed. The retention worker removes files that are hidden completely, and `compaction::purge_deleted`
 //!    rewrites the others. Each file records the sequence number of the last tombstone applied to it (`clean_seq`), so
 //!    it is not checked against that tombstone again.
 //! 4. A flush discards the tombstone once the index is clean and nothing it hides is left in the WAL, in memory or in a
@@ -39,7 +39,7 @@ use crate::error::{Result, StorageError};
 use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
 use crate::rows::ColumnId;
-use crate::rows::merge::Hide;
+use crate::rows::merge::TombstoneFilter;
 use crate::series::filter::SeriesFilter;
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
@@ -52,9 +52,9 @@ pub struct DatabaseTombstone {
     pattern: Option<Regex>,
     filter: SeriesFilter,
     /// Series without points have left the index and the catalog.
-    settled: AtomicBool,
+    index_cleaned: AtomicBool,
     /// An unreadable file keeps series without points in the index.
-    held_up: AtomicBool,
+    cleanup_blocked: AtomicBool,
 }
 
 impl DatabaseTombstone {
@@ -75,8 +75,8 @@ impl DatabaseTombstone {
             filter: tombstone.series.filter()?,
             pattern,
             tombstone,
-            settled: AtomicBool::new(false),
-            held_up: AtomicBool::new(false),
+            index_cleaned: AtomicBool::new(false),
+            cleanup_blocked: AtomicBool::new(false),
         })
     }
 
@@ -91,7 +91,7 @@ impl DatabaseTombstone {
 
     /// Returns true if it may hide points of a table.
     #[must_use]
-    pub fn concerns_table(&self, stored: &TableName) -> bool {
+    pub fn applies_to_table(&self, stored: &TableName) -> bool {
         let policy = self.tombstone.policy.as_ref();
         let name = self.tombstone.renamed.get(&stored.measurement);
         policy.is_none_or(|policy| *policy == stored.policy)
@@ -101,7 +101,7 @@ impl DatabaseTombstone {
     fn has_name(&self, measurement: &str) -> bool {
         match &self.tombstone.measurements {
             MeasurementScope::All => true,
-            MeasurementScope::One(own) | MeasurementScope::Fields(own, _) => own == measurement,
+            MeasurementScope::One(name) | MeasurementScope::Fields(name, _) => name == measurement,
             MeasurementScope::Match(_) => {
                 let pattern = self.pattern.as_ref();
                 pattern.is_some_and(|pattern| pattern.is_match(measurement))
@@ -111,20 +111,24 @@ impl DatabaseTombstone {
 
     /// Returns true if it may hide points of a file.
     #[must_use]
-    pub fn concerns_file(&self, file: &FileHandle) -> bool {
-        self.concerns(file, file.clean_seq())
+    pub fn applies_to_file(&self, file: &FileHandle) -> bool {
+        self.applies_to_entry(file, file.clean_seq())
     }
 
     /// Returns true if it may hide points of a file in which deletes up to `clean_seq` hide nothing.
     #[must_use]
-    pub fn concerns(&self, file: &FileEntry, clean_seq: u64) -> bool {
+    pub fn applies_to_entry(&self, file: &FileEntry, clean_seq: u64) -> bool {
         let tombstone = &self.tombstone;
         clean_seq < tombstone.seq
             && file.min_version < tombstone.version
             && (file.max_version >= tombstone.floor || !file.min_version.is_migrated())
             && file.min_time <= tombstone.max_time
             && file.max_time >= tombstone.min_time
-            && (self.fields().is_none() || file.columns.iter().any(|own| self.has_field(&own.name)))
+            && (self.fields().is_none()
+                || file
+                    .columns
+                    .iter()
+                    .any(|column| self.has_field(&column.name)))
     }
 
     /// The dropped fields; `None` if it hides whole points.
@@ -137,7 +141,7 @@ impl DatabaseTombstone {
     #[must_use]
     pub fn has_field(&self, field: &str) -> bool {
         let fields = self.fields();
-        fields.is_none_or(|fields| fields.iter().any(|own| own == field))
+        fields.is_none_or(|fields| fields.iter().any(|name| name == field))
     }
 
     /// Returns true if it drops a field with all values between two versions, whatever their series and time.
@@ -167,96 +171,103 @@ impl DatabaseTombstone {
     }
 
     /// Records that all its series without points have left the index.
-    pub fn settle(&self) {
-        self.settled.store(true, Ordering::Release);
+    pub fn mark_index_cleaned(&self) {
+        self.index_cleaned.store(true, Ordering::Release);
     }
 
     #[must_use]
-    pub fn is_settled(&self) -> bool {
-        self.settled.load(Ordering::Acquire)
+    pub fn is_index_cleaned(&self) -> bool {
+        self.index_cleaned.load(Ordering::Acquire)
     }
 
     /// Records that an unreadable file keeps series without points in the index.
-    pub fn hold_up(&self) {
-        self.held_up.store(true, Ordering::Release);
+    pub fn mark_cleanup_blocked(&self) {
+        self.cleanup_blocked.store(true, Ordering::Release);
     }
 
     /// Returns true if a file blocked the cleanup since the last call.
     #[must_use]
-    pub fn take_held_up(&self) -> bool {
-        self.held_up.swap(false, Ordering::AcqRel)
+    pub fn take_cleanup_blocked(&self) -> bool {
+        self.cleanup_blocked.swap(false, Ordering::AcqRel)
     }
 
     /// The range of time in which it hides all points of a file, whatever their series; both ends included.
-    fn time_without(&self, file: &FileHandle) -> Option<(i64, i64)> {
+    fn fully_hidden_range(&self, file: &FileHandle) -> Option<(i64, i64)> {
         let tombstone = &self.tombstone;
-        let has_all = tombstone.series == SeriesPredicate::All
-            && file.columns.iter().all(|own| self.has_field(&own.name));
-        (has_all && self.hides_versions(file.versions()) && self.concerns_file(file))
+        let covers_all = tombstone.series == SeriesPredicate::All
+            && file
+                .columns
+                .iter()
+                .all(|column| self.has_field(&column.name));
+        (covers_all && self.hides_versions(file.versions()) && self.applies_to_file(file))
             .then_some((tombstone.min_time, tombstone.max_time))
     }
 }
 
 /// The series of one table that a tombstone matches, among those checked so far.
 #[derive(Debug, Clone, Default)]
-pub struct Met {
+pub struct MatchedSeries {
     series: SeriesSet,
     /// The number of series ids checked so far.
-    seen: usize,
+    checked_ids: usize,
 }
 
 /// Up to this number of new series, each is tested on its own.
-const NEW_FEW: usize = 1024;
+const MAX_SERIES_TO_TEST: usize = 1024;
 
-impl Met {
+impl MatchedSeries {
     #[must_use]
     pub fn new(filter: &SeriesFilter, index: &SeriesIndex) -> Self {
-        let mut met = Self::default();
-        met.extend(filter, index);
-        met
+        let mut matched = Self::default();
+        matched.extend(filter, index);
+        matched
     }
 
     /// Returns true if one of them is a live series.
     #[must_use]
-    pub fn meets(&self, index: &SeriesIndex) -> bool {
+    pub fn has_live_series(&self, index: &SeriesIndex) -> bool {
         !self.series.is_disjoint(index.live())
     }
 
     /// Checks the series created since the last call.
     pub fn extend(&mut self, filter: &SeriesFilter, index: &SeriesIndex) {
-        let fresh = self.seen as SeriesId..index.ids_given() as SeriesId;
-        let is_met = |id: &SeriesId| filter.matches_key(index.key(*id));
-        if fresh.len() > NEW_FEW {
-            let mut met = index.select(filter);
-            met.remove_range(..fresh.start);
-            self.series |= met;
+        let new_ids = self.checked_ids as SeriesId..index.issued_ids() as SeriesId;
+        let is_match = |id: &SeriesId| filter.matches_key(index.key(*id));
+        if new_ids.len() > MAX_SERIES_TO_TEST {
+            let mut matched = index.select(filter);
+            matched.remove_range(..new_ids.start);
+            self.series |= matched;
             // Dropped series are no longer in the tag index, but may still have rows in memory.
             let dropped = index.dropped().iter();
             self.series
-                .extend(dropped.filter(|id| *id >= fresh.start && is_met(id)));
+                .extend(dropped.filter(|id| *id >= new_ids.start && is_match(id)));
         } else {
-            self.series.extend(fresh.filter(is_met));
+            self.series.extend(new_ids.filter(is_match));
         }
-        self.seen = index.ids_given();
+        self.checked_ids = index.issued_ids();
     }
 }
 
 /// A tombstone with the matching series of one table.
 #[derive(Debug, Clone)]
 pub struct ResolvedTombstone {
-    pub stone: Arc<DatabaseTombstone>,
-    met: Met,
+    pub definition: Arc<DatabaseTombstone>,
+    matched: MatchedSeries,
     /// The columns of dropped fields.
     columns: Vec<ColumnId>,
 }
 
 impl ResolvedTombstone {
-    /// `met` contains the series that were already checked.
+    /// `matched` contains the series that were already checked.
     #[must_use]
-    pub fn new(stone: Arc<DatabaseTombstone>, met: Option<Met>, index: &SeriesIndex) -> Self {
+    pub fn new(
+        definition: Arc<DatabaseTombstone>,
+        matched: Option<MatchedSeries>,
+        index: &SeriesIndex,
+    ) -> Self {
         let mut resolved = Self {
-            stone,
-            met: met.unwrap_or_default(),
+            definition,
+            matched: matched.unwrap_or_default(),
             columns: Vec::new(),
         };
         resolved.extend(index);
@@ -265,19 +276,19 @@ impl ResolvedTombstone {
 
     /// Checks the series created since the last call.
     pub fn extend(&mut self, index: &SeriesIndex) {
-        self.met.extend(&self.stone.filter, index);
+        self.matched.extend(&self.definition.filter, index);
     }
 
     /// Returns true if it may hide points of a file.
     #[must_use]
-    pub fn concerns_file(&self, file: &FileHandle) -> bool {
-        self.stone.concerns_file(file)
+    pub fn applies_to_file(&self, file: &FileHandle) -> bool {
+        self.definition.applies_to_file(file)
     }
 
     /// Returns true if it may hide points of a run.
     #[must_use]
-    pub fn concerns_run(&self, run: &SortedRun) -> bool {
-        let tombstone = &self.stone.tombstone;
+    pub fn applies_to_run(&self, run: &SortedRun) -> bool {
+        let tombstone = &self.definition.tombstone;
         let mut columns = run.rows.columns.iter();
         run.min_version < tombstone.version
             && run.min_time <= tombstone.max_time
@@ -286,13 +297,13 @@ impl ResolvedTombstone {
     }
 
     fn has_column(&self, column: ColumnId) -> bool {
-        self.stone.fields().is_none() || self.columns.contains(&column)
+        self.definition.fields().is_none() || self.columns.contains(&column)
     }
 
     /// The matching series, regardless of time.
     #[must_use]
-    pub fn met(&self) -> &SeriesSet {
-        &self.met.series
+    pub fn matched_series(&self) -> &SeriesSet {
+        &self.matched.series
     }
 }
 
@@ -304,13 +315,13 @@ impl Tombstones {
     /// Adds a tombstone, unless it is already present. `columns` are those of the measurement.
     pub fn push(
         &mut self,
-        stone: Arc<DatabaseTombstone>,
-        met: Option<Met>,
+        tombstone: Arc<DatabaseTombstone>,
+        matched: Option<MatchedSeries>,
         index: &SeriesIndex,
         columns: &[ColumnDef],
     ) {
-        if !self.has(&stone) {
-            let resolved = ResolvedTombstone::new(stone, met, index);
+        if !self.contains(&tombstone) {
+            let resolved = ResolvedTombstone::new(tombstone, matched, index);
             self.0.push(Arc::new(resolved));
             for (id, column) in (0..).zip(columns) {
                 self.add_column(id, column);
@@ -320,47 +331,50 @@ impl Tombstones {
 
     /// Registers a column with the tombstones that drop its field.
     pub fn add_column(&mut self, id: ColumnId, column: &ColumnDef) {
-        for held in &mut self.0 {
-            let is_dropped = held.stone.fields().is_some() && held.stone.has_field(&column.name);
-            if is_dropped && !held.columns.contains(&id) {
+        for resolved in &mut self.0 {
+            let is_dropped = resolved.definition.fields().is_some()
+                && resolved.definition.has_field(&column.name);
+            if is_dropped && !resolved.columns.contains(&id) {
                 // A view may share the tombstone, and must not see the change.
-                Arc::make_mut(held).columns.push(id);
+                Arc::make_mut(resolved).columns.push(id);
             }
         }
     }
 
     /// Returns true if a field was dropped with all values between two versions, whatever their series and time.
     #[must_use]
-    pub fn drop_field(&self, field: &str, versions: (Version, Version)) -> bool {
+    pub fn is_field_dropped(&self, field: &str, versions: (Version, Version)) -> bool {
         self.iter()
-            .any(|held| held.stone.drops_field(field, versions))
+            .any(|resolved| resolved.definition.drops_field(field, versions))
     }
 
-    fn has(&self, stone: &Arc<DatabaseTombstone>) -> bool {
-        self.0.iter().any(|held| Arc::ptr_eq(&held.stone, stone))
+    fn contains(&self, tombstone: &Arc<DatabaseTombstone>) -> bool {
+        self.0
+            .iter()
+            .any(|resolved| Arc::ptr_eq(&resolved.definition, tombstone))
     }
 
     /// Checks the series created since the last call against all tombstones.
     pub fn extend(&mut self, index: &SeriesIndex) {
-        for stone in &mut self.0 {
-            if stone.met.seen < index.ids_given() {
+        for resolved in &mut self.0 {
+            if resolved.matched.checked_ids < index.issued_ids() {
                 // A view may share the tombstone, and must not see the change.
-                Arc::make_mut(stone).extend(index);
+                Arc::make_mut(resolved).extend(index);
             }
         }
     }
 
     /// Forgets tombstones.
-    pub fn forget(&mut self, which: impl Fn(&DatabaseTombstone) -> bool) {
-        self.0.retain(|held| !which(&held.stone));
+    pub fn forget(&mut self, predicate: impl Fn(&DatabaseTombstone) -> bool) {
+        self.0.retain(|resolved| !predicate(&resolved.definition));
     }
 
     /// Returns true if the tombstones hide all points of a file, as far as that is known without reading it.
     #[must_use]
-    pub fn hide_all_of(&self, file: &FileHandle) -> bool {
-        let stones = self.iter().map(|held| &held.stone);
-        let mut times: Vec<(i64, i64)> = stones
-            .filter_map(|stone| stone.time_without(file))
+    pub fn hides_whole_file(&self, file: &FileHandle) -> bool {
+        let tombstones = self.iter().map(|resolved| &resolved.definition);
+        let mut times: Vec<(i64, i64)> = tombstones
+            .filter_map(|tombstone| tombstone.fully_hidden_range(file))
             .collect();
         times.sort_unstable();
         // All points before this time are hidden.
@@ -380,7 +394,9 @@ impl Tombstones {
     /// The highest number of any tombstone.
     #[must_use]
     pub fn newest_seq(&self) -> u64 {
-        let seqs = self.iter().map(|held| held.stone.tombstone.seq);
+        let seqs = self
+            .iter()
+            .map(|resolved| resolved.definition.tombstone.seq);
         seqs.max().unwrap_or(0)
     }
 
@@ -389,19 +405,25 @@ impl Tombstones {
     }
 }
 
-impl Hide for Tombstones {
+impl TombstoneFilter for Tombstones {
     fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool {
-        let mut stones = self.0.iter().filter(|held| held.stone.fields().is_none());
-        stones.any(|held| held.stone.hides_at(time, version) && held.met().contains(series))
-    }
-    fn hides_value(&self, column: ColumnId, series: SeriesId, time: i64, version: Version) -> bool {
-        self.0.iter().any(|held| {
-            held.stone.hides_at(time, version)
-                && held.has_column(column)
-                && held.met().contains(series)
+        let mut tombstones = self
+            .0
+            .iter()
+            .filter(|resolved| resolved.definition.fields().is_none());
+        tombstones.any(|resolved| {
+            resolved.definition.hides_at(time, version)
+                && resolved.matched_series().contains(series)
         })
     }
-    fn any(&self) -> bool {
+    fn hides_value(&self, column: ColumnId, series: SeriesId, time: i64, version: Version) -> bool {
+        self.0.iter().any(|resolved| {
+            resolved.definition.hides_at(time, version)
+                && resolved.has_column(column)
+                && resolved.matched_series().contains(series)
+        })
+    }
+    fn may_hide(&self) -> bool {
         !self.0.is_empty()
     }
 }

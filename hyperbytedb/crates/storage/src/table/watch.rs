@@ -8,7 +8,7 @@ use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 
 /// Records the writes to a table, as long as this value lives.
-pub struct Watch {
+pub struct WriteWatch {
     /// Rows up to this version are ignored.
     after: Version,
     /// Whether all rows that existed at the start are older.
@@ -16,7 +16,7 @@ pub struct Watch {
     written: Mutex<SeriesSet>,
 }
 
-impl Watch {
+impl WriteWatch {
     #[must_use]
     pub fn new(after: Version, newest: Version) -> Self {
         Self {
@@ -27,17 +27,17 @@ impl Watch {
     }
 
     /// Records the series of some rows.
-    pub fn note(&self, run: &SortedRun) {
+    pub fn record(&self, run: &SortedRun) {
         // A migration that is opened after the delete brings older rows that it does not hide.
         if run.max_version > self.after || run.min_version.is_migrated() {
-            let series = run.series_rows(None).map(|of| of.series);
+            let series = run.series_rows(None).map(|series_rows| series_rows.series);
             self.written.lock().extend(series);
         }
     }
 
     /// Returns true if no series got a row.
     #[must_use]
-    pub fn is_quiet(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.written.lock().is_empty()
     }
 

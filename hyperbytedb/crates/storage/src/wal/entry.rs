@@ -34,17 +34,17 @@ use points::codec::{decode_numbers, encode_numbers};
 use crate::clock::Version;
 
 pub const FORMAT: u8 = 2;
-const FORMAT_OF_BEFORE: u8 = 1;
-const VERSION_AT: usize = 1;
-const FLAGS_AT: usize = 9;
-const KIND_AT: usize = 10;
-const ORIGIN_AT: usize = 11;
-const AFTER_AT: usize = 35;
-const SCHEMA_AT: usize = 43;
+const LEGACY_FORMAT: u8 = 1;
+const VERSION_OFFSET: usize = 1;
+const FLAGS_OFFSET: usize = 9;
+const KIND_OFFSET: usize = 10;
+const ORIGIN_OFFSET: usize = 11;
+const PREVIOUS_POSITION_OFFSET: usize = 35;
+const SCHEMA_INDEX_OFFSET: usize = 43;
 /// The offset of the names.
-const NAMES_AT: usize = 51;
+const NAMES_OFFSET: usize = 51;
 /// The offset of the names in format 1: after format, version, flags and node.
-const NAMES_AT_BEFORE: usize = 1 + 8 + 1 + 8;
+const LEGACY_NAMES_OFFSET: usize = 1 + 8 + 1 + 8;
 const FLAG_REPLICATED: u8 = 1;
 const FLAG_FORWARDED: u8 = 2;
 const KIND_BATCH: u8 = 1;
@@ -54,7 +54,7 @@ const KIND_MIGRATED: u8 = 4;
 
 /// The origin of a write, which decides how conflicts are handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Origin {
+pub enum WriteOrigin {
     /// A client of this node: conflicting points are rejected.
     Local,
     /// A client that brings the history of another database: only expired points are rejected, since the others were
@@ -68,10 +68,10 @@ pub enum Origin {
 
 /// A position in the WAL of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
-pub struct LogPosition {
+pub struct WalPosition {
     pub node: u64,
     /// The id of the WAL.
-    pub log: u64,
+    pub wal_id: u64,
     pub position: u64,
 }
 
@@ -79,25 +79,25 @@ pub struct LogPosition {
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
 )]
-pub struct Gap {
+pub struct WalGap {
     pub after: u64,
     pub through: u64,
 }
 
 /// Properties of an entry that are known only when it is appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Stamp {
+pub struct EntryStamp {
     pub version: Version,
     /// The position of the node's local entry before this one.
-    pub after: u64,
+    pub previous_position: u64,
     /// The schema index that the node had reached.
     pub schema_index: u64,
 }
 
 /// The fixed part of an entry, before the names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Header {
-    pub stamp: Stamp,
+pub struct EntryHeader {
+    pub stamp: EntryStamp,
     /// Stored for another node: never sent to others.
     pub replicated: bool,
     /// A marker instead of a batch.
@@ -106,10 +106,10 @@ pub struct Header {
     pub has_versions: bool,
     /// The version of the rows of a migrated batch.
     pub migrated: Option<Version>,
-    pub origin: LogPosition,
+    pub origin: WalPosition,
 }
 
-impl Header {
+impl EntryHeader {
     /// The version of the rows, unless each has its own.
     #[must_use]
     pub fn row_version(&self) -> Version {
@@ -119,8 +119,8 @@ impl Header {
 
 /// A decoded entry.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Entry {
-    pub header: Header,
+pub struct WalEntry {
+    pub header: EntryHeader,
     pub database: String,
     pub policy: String,
     /// Empty in a marker.
@@ -128,7 +128,7 @@ pub struct Entry {
     /// The versions of the rows, if they have their own; the batch has one table then.
     pub versions: Option<RowVersions>,
     /// For a marker: the positions that are lost for good.
-    pub gap: Option<Gap>,
+    pub gap: Option<WalGap>,
 }
 
 /// The versions of the rows of a table.
@@ -140,22 +140,22 @@ pub struct RowVersions {
     pub values: Vec<Option<Vec<Version>>>,
 }
 
-fn header_bytes(header: &Header, flags: u8) -> Vec<u8> {
-    let mut out = vec![0; NAMES_AT];
+fn header_bytes(header: &EntryHeader, flags: u8) -> Vec<u8> {
+    let mut out = vec![0; NAMES_OFFSET];
     out[0] = FORMAT;
-    out[FLAGS_AT] = flags;
-    out[KIND_AT] = match (header.is_marker, header.has_versions) {
+    out[FLAGS_OFFSET] = flags;
+    out[KIND_OFFSET] = match (header.is_marker, header.has_versions) {
         (true, _) => KIND_MARKER,
         (false, true) => KIND_ROWS,
         (false, false) if header.migrated.is_some() => KIND_MIGRATED,
         (false, false) => KIND_BATCH,
     };
     let origin = header.origin;
-    for (at, number) in (0..).zip([origin.node, origin.log, origin.position]) {
-        let at = ORIGIN_AT + 8 * at;
-        out[at..at + 8].copy_from_slice(&number.to_le_bytes());
+    for (index, number) in (0..).zip([origin.node, origin.wal_id, origin.position]) {
+        let offset = ORIGIN_OFFSET + 8 * index;
+        out[offset..offset + 8].copy_from_slice(&number.to_le_bytes());
     }
-    stamp(&mut out, header.stamp);
+    set_stamp(&mut out, header.stamp);
     out
 }
 
@@ -164,24 +164,24 @@ fn header_bytes(header: &Header, flags: u8) -> Vec<u8> {
 pub fn encode_entry(
     database: &str,
     policy: &str,
-    origin: Origin,
+    origin: WriteOrigin,
     migrated: Option<Version>,
     batch: &Batch,
 ) -> Vec<u8> {
     let payload = batch.encode();
     let (flags, node) = match origin {
-        Origin::Local | Origin::Imported => (0, 0),
-        Origin::Replicated { node, .. } => (FLAG_REPLICATED, node),
+        WriteOrigin::Local | WriteOrigin::Imported => (0, 0),
+        WriteOrigin::Replicated { node, .. } => (FLAG_REPLICATED, node),
         // Only the node that forwarded the write sends it to others.
-        Origin::Forwarded => (FLAG_REPLICATED | FLAG_FORWARDED, 0),
+        WriteOrigin::Forwarded => (FLAG_REPLICATED | FLAG_FORWARDED, 0),
     };
-    let header = Header {
-        origin: LogPosition {
+    let header = EntryHeader {
+        origin: WalPosition {
             node,
-            ..LogPosition::default()
+            ..WalPosition::default()
         },
         migrated,
-        ..Header::default()
+        ..EntryHeader::default()
     };
     let mut out = header_bytes(&header, flags);
     out.reserve(payload.len() + database.len() + policy.len() + 16);
@@ -203,22 +203,22 @@ fn push_names(out: &mut Vec<u8>, database: &str, policy: &str) {
 /// Converts an entry of another node's WAL to the form that is stored here; version, schema index and batch stay as
 /// they are. Returns `None` if it is corrupt.
 #[must_use]
-pub fn as_replicated(entry: &[u8], origin: LogPosition) -> Option<Vec<u8>> {
-    let mut header = header_of(entry)?;
+pub fn as_replicated(entry: &[u8], origin: WalPosition) -> Option<Vec<u8>> {
+    let mut header = decode_header(entry)?;
     header.origin = origin;
     let mut out = header_bytes(&header, FLAG_REPLICATED);
-    out.extend_from_slice(entry.get(names_at(entry)?..)?);
+    out.extend_from_slice(entry.get(names_offset(entry)?..)?);
     Some(out)
 }
 
 /// Encodes a marker without its stamp: all entries up to a position of another WAL are dealt with. With a gap, these
 /// entries never arrived.
 #[must_use]
-pub fn encode_marker(origin: LogPosition, gap: Option<Gap>) -> Vec<u8> {
-    let header = Header {
+pub fn encode_marker(origin: WalPosition, gap: Option<WalGap>) -> Vec<u8> {
+    let header = EntryHeader {
         is_marker: true,
         origin,
-        ..Header::default()
+        ..EntryHeader::default()
     };
     let mut out = header_bytes(&header, FLAG_REPLICATED);
     push_names(&mut out, "", "");
@@ -237,28 +237,32 @@ pub fn encode_rows(
     batch: &Batch,
     versions: &RowVersions,
 ) -> Vec<u8> {
-    let least = Version(created.0.saturating_add(1));
-    let numbers = |versions: &[Version]| {
+    let min_version = Version(created.0.saturating_add(1));
+    let encode_versions = |versions: &[Version]| {
         let numbers: Vec<u64> = versions.iter().map(|version| version.0).collect();
         encode_numbers(&numbers)
     };
-    let header = Header {
-        stamp: Stamp {
-            version: versions.rows.iter().copied().fold(least, Version::max),
-            ..Stamp::default()
+    let header = EntryHeader {
+        stamp: EntryStamp {
+            version: versions
+                .rows
+                .iter()
+                .copied()
+                .fold(min_version, Version::max),
+            ..EntryStamp::default()
         },
         has_versions: true,
-        ..Header::default()
+        ..EntryHeader::default()
     };
     let mut out = header_bytes(&header, FLAG_REPLICATED);
     push_names(&mut out, database, policy);
     let payload = batch.encode();
     out.extend_from_slice(&(payload.len() as u32).to_le_bytes());
     out.extend_from_slice(&payload);
-    out.extend(numbers(&versions.rows));
+    out.extend(encode_versions(&versions.rows));
     for values in &versions.values {
         out.push(u8::from(values.is_some()));
-        out.extend(values.iter().flat_map(|values| numbers(values)));
+        out.extend(values.iter().flat_map(|values| encode_versions(values)));
     }
     out
 }
@@ -274,19 +278,19 @@ fn decode_rows(payload: &[u8]) -> std::result::Result<(Batch, RowVersions), Stri
         return Err("rows must belong to exactly one measurement".to_string());
     };
     let count = table.times.len();
-    let take = |bytes: &mut &[u8]| {
-        let (numbers, left) = decode_numbers(bytes, count).map_err(|error| error.to_string())?;
-        *bytes = left;
+    let take_versions = |bytes: &mut &[u8]| {
+        let (numbers, tail) = decode_numbers(bytes, count).map_err(|error| error.to_string())?;
+        *bytes = tail;
         Ok::<Vec<Version>, String>(numbers.into_iter().map(Version).collect())
     };
     let mut versions = RowVersions {
-        rows: take(&mut rest)?,
+        rows: take_versions(&mut rest)?,
         values: Vec::with_capacity(table.fields.len()),
     };
     for _ in &table.fields {
-        let (mark, left) = rest.split_first().ok_or("version data is truncated")?;
-        rest = left;
-        let values = (*mark != 0).then(|| take(&mut rest)).transpose()?;
+        let (flag, tail) = rest.split_first().ok_or("version data is truncated")?;
+        rest = tail;
+        let values = (*flag != 0).then(|| take_versions(&mut rest)).transpose()?;
         versions.values.push(values);
     }
     match rest.is_empty() {
@@ -296,53 +300,53 @@ fn decode_rows(payload: &[u8]) -> std::result::Result<(Batch, RowVersions), Stri
 }
 
 /// Sets the stamp of an encoded entry.
-pub fn stamp(entry: &mut [u8], stamp: Stamp) {
+pub fn set_stamp(entry: &mut [u8], set_stamp: EntryStamp) {
     let numbers = [
-        (VERSION_AT, stamp.version.0),
-        (AFTER_AT, stamp.after),
-        (SCHEMA_AT, stamp.schema_index),
+        (VERSION_OFFSET, set_stamp.version.0),
+        (PREVIOUS_POSITION_OFFSET, set_stamp.previous_position),
+        (SCHEMA_INDEX_OFFSET, set_stamp.schema_index),
     ];
-    for (at, number) in numbers {
-        entry[at..at + 8].copy_from_slice(&number.to_le_bytes());
+    for (offset, number) in numbers {
+        entry[offset..offset + 8].copy_from_slice(&number.to_le_bytes());
     }
 }
 
-fn number_at(entry: &[u8], at: usize) -> Option<u64> {
-    let bytes = entry.get(at..)?.first_chunk::<8>()?;
+fn number_at(entry: &[u8], offset: usize) -> Option<u64> {
+    let bytes = entry.get(offset..)?.first_chunk::<8>()?;
     Some(u64::from_le_bytes(*bytes))
 }
 
-fn names_at(entry: &[u8]) -> Option<usize> {
+fn names_offset(entry: &[u8]) -> Option<usize> {
     match *entry.first()? {
-        FORMAT => Some(NAMES_AT),
-        FORMAT_OF_BEFORE => Some(NAMES_AT_BEFORE),
+        FORMAT => Some(NAMES_OFFSET),
+        LEGACY_FORMAT => Some(LEGACY_NAMES_OFFSET),
         _ => None,
     }
 }
 
 /// The fixed part of an encoded entry; `None` when it is corrupt or of another format.
 #[must_use]
-pub fn header_of(entry: &[u8]) -> Option<Header> {
-    let version = Version(number_at(entry, VERSION_AT)?);
-    let replicated = entry.get(FLAGS_AT)? & FLAG_REPLICATED != 0;
-    if *entry.first()? == FORMAT_OF_BEFORE {
-        let node = number_at(entry, FLAGS_AT + 1)?;
-        return Some(Header {
-            stamp: Stamp {
+pub fn decode_header(entry: &[u8]) -> Option<EntryHeader> {
+    let version = Version(number_at(entry, VERSION_OFFSET)?);
+    let replicated = entry.get(FLAGS_OFFSET)? & FLAG_REPLICATED != 0;
+    if *entry.first()? == LEGACY_FORMAT {
+        let node = number_at(entry, FLAGS_OFFSET + 1)?;
+        return Some(EntryHeader {
+            stamp: EntryStamp {
                 version,
-                ..Stamp::default()
+                ..EntryStamp::default()
             },
             replicated,
             is_marker: false,
             has_versions: false,
             migrated: None,
-            origin: LogPosition {
+            origin: WalPosition {
                 node,
-                ..LogPosition::default()
+                ..WalPosition::default()
             },
         });
     }
-    let kind = *entry.get(KIND_AT)?;
+    let kind = *entry.get(KIND_OFFSET)?;
     if !(KIND_BATCH..=KIND_MIGRATED).contains(&kind) {
         return None;
     }
@@ -350,34 +354,34 @@ pub fn header_of(entry: &[u8]) -> Option<Header> {
         KIND_MIGRATED => Some(Version(number_at(split_names(entry)?.2, 0)?)),
         _ => None,
     };
-    Some(Header {
-        stamp: Stamp {
+    Some(EntryHeader {
+        stamp: EntryStamp {
             version,
-            after: number_at(entry, AFTER_AT)?,
-            schema_index: number_at(entry, SCHEMA_AT)?,
+            previous_position: number_at(entry, PREVIOUS_POSITION_OFFSET)?,
+            schema_index: number_at(entry, SCHEMA_INDEX_OFFSET)?,
         },
         replicated,
         is_marker: kind == KIND_MARKER,
         has_versions: kind == KIND_ROWS,
         migrated,
-        origin: LogPosition {
-            node: number_at(entry, ORIGIN_AT)?,
-            log: number_at(entry, ORIGIN_AT + 8)?,
-            position: number_at(entry, ORIGIN_AT + 16)?,
+        origin: WalPosition {
+            node: number_at(entry, ORIGIN_OFFSET)?,
+            wal_id: number_at(entry, ORIGIN_OFFSET + 8)?,
+            position: number_at(entry, ORIGIN_OFFSET + 16)?,
         },
     })
 }
 
 /// The database and policy of an encoded entry, or `None` if it is corrupt.
 #[must_use]
-pub fn names_of(entry: &[u8]) -> Option<(&str, &str)> {
+pub fn decode_names(entry: &[u8]) -> Option<(&str, &str)> {
     let (database, policy, _) = split_names(entry)?;
     Some((database, policy))
 }
 
 /// The names of an entry, and its payload.
 fn split_names(entry: &[u8]) -> Option<(&str, &str, &[u8])> {
-    let (database, rest) = split_name(entry.get(names_at(entry)?..)?)?;
+    let (database, rest) = split_name(entry.get(names_offset(entry)?..)?)?;
     let (policy, payload) = split_name(rest)?;
     Some((database, policy, payload))
 }
@@ -393,14 +397,14 @@ fn split_name(bytes: &[u8]) -> Option<(&str, &[u8])> {
 ///
 /// # Errors
 /// A description of the corruption.
-pub fn decode_entry(bytes: &[u8]) -> std::result::Result<Entry, String> {
-    if let Some(format) = bytes.first().filter(|_| names_at(bytes).is_none()) {
+pub fn decode_entry(bytes: &[u8]) -> std::result::Result<WalEntry, String> {
+    if let Some(format) = bytes.first().filter(|_| names_offset(bytes).is_none()) {
         return Err(format!("unknown entry format {format}"));
     }
-    let header = header_of(bytes).ok_or("entry header is truncated or has an unknown kind")?;
+    let header = decode_header(bytes).ok_or("entry header is truncated or has an unknown kind")?;
     let (database, policy, payload) =
         split_names(bytes).ok_or("database or retention policy name is truncated or not UTF-8")?;
-    let mut entry = Entry {
+    let mut entry = WalEntry {
         header,
         database: database.to_string(),
         policy: policy.to_string(),
@@ -424,7 +428,7 @@ pub fn decode_entry(bytes: &[u8]) -> std::result::Result<Entry, String> {
             let (Some(after), Some(through)) = (after, through) else {
                 return Err("gap marker is truncated".to_string());
             };
-            entry.gap = Some(Gap { after, through });
+            entry.gap = Some(WalGap { after, through });
         }
     }
     Ok(entry)
@@ -435,8 +439,8 @@ mod tests {
     use super::*;
 
     /// An entry in format 1.
-    fn of_before(database: &str, flags: u8, node: u64) -> Vec<u8> {
-        let mut entry = vec![FORMAT_OF_BEFORE];
+    fn legacy_entry(database: &str, flags: u8, node: u64) -> Vec<u8> {
+        let mut entry = vec![LEGACY_FORMAT];
         entry.extend_from_slice(&42_u64.to_le_bytes());
         entry.push(flags);
         entry.extend_from_slice(&node.to_le_bytes());
@@ -446,21 +450,21 @@ mod tests {
     }
 
     #[test]
-    fn entries_round_trip_and_damage_is_told() {
+    fn entry_round_trips_and_corruption_is_reported() {
         let batch = Batch::default();
-        let origin = Origin::Replicated {
+        let origin = WriteOrigin::Replicated {
             node: 7,
             version: Version(9),
         };
         let mut entry = encode_entry("dä/:b", "rp", origin, None, &batch);
-        let set = Stamp {
+        let entry_stamp = EntryStamp {
             version: Version(42),
-            after: 3,
+            previous_position: 3,
             schema_index: 5,
         };
-        stamp(&mut entry, set);
+        set_stamp(&mut entry, entry_stamp);
         let decoded = decode_entry(&entry).unwrap();
-        assert_eq!(decoded.header.stamp, set);
+        assert_eq!(decoded.header.stamp, entry_stamp);
         assert!(decoded.header.replicated && !decoded.header.is_marker);
         assert_eq!(decoded.header.origin.node, 7);
         assert_eq!(
@@ -468,9 +472,9 @@ mod tests {
             ("dä/:b", "rp")
         );
         assert_eq!(decoded.batch, batch);
-        assert_eq!(names_of(&entry), Some(("dä/:b", "rp")));
-        assert_eq!(names_of(&entry[..20]), None);
-        for end in 0..NAMES_AT + 4 {
+        assert_eq!(decode_names(&entry), Some(("dä/:b", "rp")));
+        assert_eq!(decode_names(&entry[..20]), None);
+        for end in 0..NAMES_OFFSET + 4 {
             assert!(decode_entry(&entry[..end]).is_err());
         }
         entry[0] = 9;
@@ -478,26 +482,26 @@ mod tests {
     }
 
     #[test]
-    fn a_replicated_entry_keeps_version_and_batch_and_names_its_place() {
-        let mut own = encode_entry("db", "rp", Origin::Local, None, &Batch::default());
-        let set = Stamp {
+    fn as_replicated_keeps_stamp_and_batch_and_sets_origin() {
+        let mut local_entry = encode_entry("db", "rp", WriteOrigin::Local, None, &Batch::default());
+        let entry_stamp = EntryStamp {
             version: Version(77),
-            after: 1,
+            previous_position: 1,
             schema_index: 6,
         };
-        stamp(&mut own, set);
-        assert!(!header_of(&own).unwrap().replicated);
-        let place = LogPosition {
+        set_stamp(&mut local_entry, entry_stamp);
+        assert!(!decode_header(&local_entry).unwrap().replicated);
+        let origin = WalPosition {
             node: 3,
-            log: u64::MAX,
+            wal_id: u64::MAX,
             position: 12,
         };
-        for original in [own, of_before("db", 0, 0)] {
-            let stored = as_replicated(&original, place).unwrap();
+        for original in [local_entry, legacy_entry("db", 0, 0)] {
+            let stored = as_replicated(&original, origin).unwrap();
             let (before, after) = (decode_entry(&original), decode_entry(&stored));
             let (before, after) = (before.unwrap(), after.unwrap());
             assert_eq!(after.header.stamp, before.header.stamp);
-            assert_eq!(after.header.origin, place);
+            assert_eq!(after.header.origin, origin);
             assert!(after.header.replicated);
             assert_eq!(
                 (after.database, after.policy, after.batch),
@@ -508,24 +512,24 @@ mod tests {
 
     #[test]
     fn markers_round_trip_with_and_without_a_gap() {
-        let place = LogPosition {
+        let origin = WalPosition {
             node: 3,
-            log: 4,
+            wal_id: 4,
             position: 12,
         };
-        let gap = Gap {
+        let gap = WalGap {
             after: 2,
             through: 11,
         };
         for gap in [None, Some(gap)] {
-            let decoded = decode_entry(&encode_marker(place, gap)).unwrap();
+            let decoded = decode_entry(&encode_marker(origin, gap)).unwrap();
             assert!(decoded.header.is_marker && decoded.header.replicated);
-            assert_eq!((decoded.header.origin, decoded.gap), (place, gap));
+            assert_eq!((decoded.header.origin, decoded.gap), (origin, gap));
         }
     }
 
     #[test]
-    fn rows_with_versions_round_trip_and_damage_is_told() {
+    fn versioned_rows_round_trip_and_truncation_is_reported() {
         use points::{FieldColumn, Table, TagSet, Values};
         let field = |name: &str, values| FieldColumn {
             name: name.into(),
@@ -536,7 +540,7 @@ mod tests {
             tables: vec![Table {
                 measurement: "m".into(),
                 series: vec![TagSet::default()],
-                series_of_row: vec![0; 3],
+                series_indexes: vec![0; 3],
                 times: vec![1, 2, 3],
                 fields: vec![
                     field("a", Values::Integer(vec![7, 0, 9])),
@@ -559,8 +563,8 @@ mod tests {
     }
 
     #[test]
-    fn entries_of_before_are_read() {
-        let decoded = decode_entry(&of_before("db", 1, 9)).unwrap();
+    fn legacy_format_entries_decode() {
+        let decoded = decode_entry(&legacy_entry("db", 1, 9)).unwrap();
         assert_eq!(decoded.header.stamp.version, Version(42));
         assert!(decoded.header.replicated);
         assert_eq!(decoded.header.origin.node, 9);

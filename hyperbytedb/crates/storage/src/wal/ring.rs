@@ -6,22 +6,22 @@ use bytes::Bytes;
 
 /// Local entries with their positions, up to a maximum size.
 #[derive(Debug)]
-pub struct Ring {
+pub struct EntryRing {
     entries: VecDeque<(u64, Bytes)>,
     bytes: usize,
-    bytes_max: usize,
+    max_bytes: usize,
     /// The ring holds all local entries above this position.
     after: u64,
 }
 
-impl Ring {
+impl EntryRing {
     /// Creates an empty ring for the entries above `after`.
     #[must_use]
-    pub fn new(bytes_max: usize, after: u64) -> Self {
+    pub fn new(max_bytes: usize, after: u64) -> Self {
         Self {
             entries: VecDeque::new(),
             bytes: 0,
-            bytes_max,
+            max_bytes,
             after,
         }
     }
@@ -30,7 +30,7 @@ impl Ring {
     pub fn push(&mut self, position: u64, entry: Bytes) {
         self.bytes += entry.len();
         self.entries.push_back((position, entry));
-        while self.bytes > self.bytes_max
+        while self.bytes > self.max_bytes
             && let Some((position, entry)) = self.entries.pop_front()
         {
             self.bytes -= entry.len();
@@ -38,10 +38,10 @@ impl Ring {
         }
     }
 
-    /// The entries above `after` up to `through`: at most `bytes_max` bytes, but at least one entry. `None` if the
+    /// The entries above `after` up to `through`: at most `max_bytes` bytes, but at least one entry. `None` if the
     /// ring has dropped some of them.
     #[must_use]
-    pub fn entries(&self, after: u64, through: u64, bytes_max: usize) -> Option<Vec<(u64, Bytes)>> {
+    pub fn entries(&self, after: u64, through: u64, max_bytes: usize) -> Option<Vec<(u64, Bytes)>> {
         if after < self.after {
             return None;
         }
@@ -49,12 +49,12 @@ impl Ring {
             .entries
             .partition_point(|(position, _)| *position <= after);
         let mut bytes = 0;
-        let wanted = self.entries.range(from..).take_while(|(position, entry)| {
-            let fits = bytes == 0 || bytes + entry.len() <= bytes_max;
+        let selected = self.entries.range(from..).take_while(|(position, entry)| {
+            let fits = bytes == 0 || bytes + entry.len() <= max_bytes;
             bytes += entry.len();
             *position <= through && fits
         });
-        Some(wanted.cloned().collect())
+        Some(selected.cloned().collect())
     }
 }
 
@@ -63,14 +63,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ring_gives_what_it_has_and_says_when_something_is_missing() {
-        let mut ring = Ring::new(30, 4);
+    fn ring_returns_entries_or_none_after_eviction() {
+        let mut ring = EntryRing::new(30, 4);
         for position in [5, 7, 8, 12] {
             ring.push(position, Bytes::from(vec![0; 10]));
         }
         let positions = |after, through, bytes| {
-            let found: Option<Vec<(u64, Bytes)>> = ring.entries(after, through, bytes);
-            found.map(|found| found.into_iter().map(|(position, _)| position).collect())
+            let entries: Option<Vec<(u64, Bytes)>> = ring.entries(after, through, bytes);
+            entries.map(|entries| entries.into_iter().map(|(position, _)| position).collect())
         };
         assert_eq!(positions(4, 12, 100), None, "5 is gone");
         assert_eq!(positions(5, 12, 100), Some(vec![7, 8, 12]));

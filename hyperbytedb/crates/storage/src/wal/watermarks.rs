@@ -8,13 +8,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::entry::{Gap, LogPosition};
+use super::entry::{WalGap, WalPosition};
 
 /// Identifies the WAL of another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-struct LogName {
+struct WalKey {
     node: u64,
-    log: u64,
+    #[serde(rename = "log")]
+    wal_id: u64,
 }
 
 /// The progress of one WAL.
@@ -24,18 +25,19 @@ pub struct Watermark {
     pub through: u64,
     /// The entries that never arrived, in ascending order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<WalGap>,
 }
 
 /// The watermarks of all WALs that entries came from.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Watermarks(BTreeMap<LogName, Watermark>);
+pub struct Watermarks(BTreeMap<WalKey, Watermark>);
 
 /// A watermark with the name of its WAL: the form in which it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogWatermark {
+pub struct WalWatermark {
     pub node: u64,
-    pub log: u64,
+    #[serde(rename = "log")]
+    pub wal_id: u64,
     #[serde(flatten)]
     pub watermark: Watermark,
 }
@@ -43,53 +45,53 @@ pub struct LogWatermark {
 impl Watermarks {
     /// The watermark of a WAL; 0 if no entry of it has arrived.
     #[must_use]
-    pub fn through(&self, node: u64, log: u64) -> u64 {
-        let held = self.0.get(&LogName { node, log });
-        held.map_or(0, |watermark| watermark.through)
+    pub fn through(&self, node: u64, wal_id: u64) -> u64 {
+        let watermark = self.0.get(&WalKey { node, wal_id });
+        watermark.map_or(0, |watermark| watermark.through)
     }
 
     /// Records that all entries up to a position of a WAL are dealt with.
-    pub fn advance(&mut self, at: LogPosition) {
-        let held = self.held(at.node, at.log);
-        held.through = held.through.max(at.position);
+    pub fn advance(&mut self, origin: WalPosition) {
+        let watermark = self.watermark_mut(origin.node, origin.wal_id);
+        watermark.through = watermark.through.max(origin.position);
     }
 
     /// Records entries of a WAL that will never arrive. They count as dealt with.
-    pub fn record_gap(&mut self, node: u64, log: u64, gap: Gap) {
-        let held = self.held(node, log);
+    pub fn record_gap(&mut self, node: u64, wal_id: u64, gap: WalGap) {
+        let watermark = self.watermark_mut(node, wal_id);
         // Entries that have already arrived are not missing.
-        let after = gap.after.max(held.through);
+        let after = gap.after.max(watermark.through);
         if gap.through <= after {
             return;
         }
-        match held.gaps.last_mut() {
+        match watermark.gaps.last_mut() {
             Some(last) if last.through == after => last.through = gap.through,
-            _ => held.gaps.push(Gap {
+            _ => watermark.gaps.push(WalGap {
                 after,
                 through: gap.through,
             }),
         }
-        held.through = gap.through;
+        watermark.through = gap.through;
     }
 
     /// Closes the gaps of a WAL up to a position, after the missing points have arrived in another way.
-    pub fn close_gaps(&mut self, of: LogPosition) {
-        if let Some(held) = self.0.get_mut(&LogName {
-            node: of.node,
-            log: of.log,
+    pub fn close_gaps(&mut self, origin: WalPosition) {
+        if let Some(watermark) = self.0.get_mut(&WalKey {
+            node: origin.node,
+            wal_id: origin.wal_id,
         }) {
-            held.gaps.retain(|gap| gap.through > of.position);
+            watermark.gaps.retain(|gap| gap.through > origin.position);
         }
     }
 
     /// Applies the information that an entry of this node's WAL has on another WAL.
-    pub fn replay(&mut self, origin: LogPosition, gap: Option<Gap>) {
+    pub fn replay(&mut self, origin: WalPosition, gap: Option<WalGap>) {
         // 0 is the id of no WAL: used by entries from before WAL ids, and by forwarded writes.
-        if origin.log == 0 {
+        if origin.wal_id == 0 {
             return;
         }
         if let Some(gap) = gap {
-            self.record_gap(origin.node, origin.log, gap);
+            self.record_gap(origin.node, origin.wal_id, gap);
         }
         self.advance(origin);
     }
@@ -102,30 +104,31 @@ impl Watermarks {
 
     /// All watermarks, sorted by node and WAL.
     #[must_use]
-    pub fn list(&self) -> Vec<LogWatermark> {
-        let logs = self.0.iter();
-        logs.map(|(name, watermark)| LogWatermark {
-            node: name.node,
-            log: name.log,
-            watermark: watermark.clone(),
-        })
-        .collect()
+    pub fn list(&self) -> Vec<WalWatermark> {
+        let entries = self.0.iter();
+        entries
+            .map(|(name, watermark)| WalWatermark {
+                node: name.node,
+                wal_id: name.wal_id,
+                watermark: watermark.clone(),
+            })
+            .collect()
     }
 
-    fn held(&mut self, node: u64, log: u64) -> &mut Watermark {
-        self.0.entry(LogName { node, log }).or_default()
+    fn watermark_mut(&mut self, node: u64, wal_id: u64) -> &mut Watermark {
+        self.0.entry(WalKey { node, wal_id }).or_default()
     }
 }
 
-impl FromIterator<LogWatermark> for Watermarks {
-    fn from_iter<T: IntoIterator<Item = LogWatermark>>(list: T) -> Self {
-        let named = list.into_iter().map(|held| {
-            let LogWatermark {
+impl FromIterator<WalWatermark> for Watermarks {
+    fn from_iter<T: IntoIterator<Item = WalWatermark>>(list: T) -> Self {
+        let named = list.into_iter().map(|record| {
+            let WalWatermark {
                 node,
-                log,
+                wal_id,
                 watermark,
-            } = held;
-            (LogName { node, log }, watermark)
+            } = record;
+            (WalKey { node, wal_id }, watermark)
         });
         Self(named.collect())
     }
@@ -135,33 +138,33 @@ impl FromIterator<LogWatermark> for Watermarks {
 mod tests {
     use super::*;
 
-    fn gap(after: u64, through: u64) -> Gap {
-        Gap { after, through }
+    fn gap(after: u64, through: u64) -> WalGap {
+        WalGap { after, through }
     }
 
     #[test]
-    fn watermarks_rise_and_gaps_are_what_never_came() {
+    fn watermarks_only_advance_and_gaps_track_missing_entries() {
         let mut marks = Watermarks::default();
-        let at = |position| LogPosition {
+        let position_at = |position| WalPosition {
             node: 2,
-            log: 9,
+            wal_id: 9,
             position,
         };
-        marks.advance(at(5));
-        marks.advance(at(3));
+        marks.advance(position_at(5));
+        marks.advance(position_at(3));
         assert_eq!(marks.through(2, 9), 5);
         marks.record_gap(2, 9, gap(3, 8));
         marks.record_gap(2, 9, gap(8, 10));
         marks.record_gap(2, 9, gap(2, 4));
-        marks.advance(at(12));
+        marks.advance(position_at(12));
         marks.record_gap(2, 9, gap(12, 14));
         assert_eq!(marks.through(2, 9), 14);
         assert_eq!(marks.list()[0].watermark.gaps, [gap(5, 10), gap(12, 14)]);
         assert_eq!(marks.through(2, 10), 0, "another WAL");
         assert_eq!(marks.list().into_iter().collect::<Watermarks>(), marks);
-        marks.replay(LogPosition::default(), None);
+        marks.replay(WalPosition::default(), None);
         assert_eq!(marks.list().len(), 1);
-        marks.close_gaps(at(11));
+        marks.close_gaps(position_at(11));
         assert_eq!(marks.list()[0].watermark.gaps, [gap(12, 14)]);
     }
 }

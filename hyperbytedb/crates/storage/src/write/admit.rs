@@ -12,40 +12,47 @@ use points::Batch;
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
-use crate::wal::{Entry, Gap, LogPosition, Origin, encode_entry, encode_marker};
-use crate::write::group_commit::Pending;
+use crate::wal::{WalEntry, WalGap, WalPosition, WriteOrigin, encode_entry, encode_marker};
+use crate::write::group_commit::PendingEntry;
 use crate::write::limits;
 use crate::write::prepare::{prepare, prepare_rows};
-use crate::write::target::Target;
+use crate::write::target::WriteTarget;
 use crate::write::validate::{
-    Rejected, TypeRules, drop_conflicts, drop_expired, drop_outside_window,
+    RejectedPoints, TypeRules, drop_conflicts, drop_expired, drop_outside_window,
 };
 
 /// The approximate size in bytes at which a batch is split into several entries, where entries are sent to other nodes.
 /// So batches of any size can be sent.
 const ENTRY_BYTES: usize = 4 << 20;
 /// The maximum size of an entry that fits into a message between nodes (64 MiB, including the overhead).
-const ENTRY_BYTES_MAX: usize = 48 << 20;
+const MAX_ENTRY_BYTES: usize = 48 << 20;
 
 /// The accepted part of a batch, and the rejected points.
-pub(crate) enum Admitted {
+pub(crate) enum Admission {
     Rows {
         /// One entry, or several for a large batch that is sent to other nodes.
-        pending: Vec<Pending>,
-        rejected: Rejected,
+        pending: Vec<PendingEntry>,
+        rejected: RejectedPoints,
         /// The points that are stored, for callers that ask for them.
         stored: Option<Batch>,
     },
     /// No point was accepted, for this reason.
-    Nothing(Rejected),
+    Nothing(RejectedPoints),
 }
 
 /// The version that created a policy to which WAL entries may refer: its own or its database's, whichever is later.
 /// `None` if there is no such policy.
-pub(crate) fn created(state: &EngineState, database: &str, policy: &str) -> Option<Version> {
+pub(crate) fn policy_creation_version(
+    state: &EngineState,
+    database: &str,
+    policy: &str,
+) -> Option<Version> {
     let schema = state.schema.read();
     let database = schema.stored_database(database)?;
-    let policy = database.policies.iter().find(|own| own.name == policy)?;
+    let policy = database
+        .policies
+        .iter()
+        .find(|candidate| candidate.name == policy)?;
     Some(policy.created.max(database.created))
 }
 
@@ -56,63 +63,63 @@ pub(crate) fn created(state: &EngineState, database: &str, policy: &str) -> Opti
 /// When a point is too large for other nodes.
 pub(crate) fn admit(
     state: &EngineState,
-    target: &Target,
-    (mut batch, mut dropped): (Batch, Rejected),
-    origin: Origin,
-    returns_stored: bool,
-) -> Result<Admitted> {
+    target: &WriteTarget,
+    (mut batch, mut dropped): (Batch, RejectedPoints),
+    origin: WriteOrigin,
+    return_stored: bool,
+) -> Result<Admission> {
     let (created, policy) = (target.created, &target.policy);
     let version = match origin {
         // The database or policy was dropped since, and created again with the same name.
-        Origin::Replicated { version, .. } if version <= created => {
-            return Ok(Admitted::Nothing(dropped));
+        WriteOrigin::Replicated { version, .. } if version <= created => {
+            return Ok(Admission::Nothing(dropped));
         }
-        Origin::Replicated { version, .. } => Some(version),
-        Origin::Local | Origin::Imported | Origin::Forwarded => target.migrated,
+        WriteOrigin::Replicated { version, .. } => Some(version),
+        WriteOrigin::Local | WriteOrigin::Imported | WriteOrigin::Forwarded => target.migrated,
     };
     let now_ns = state.clock.now_ns();
-    if matches!(origin, Origin::Local | Origin::Imported) {
+    if matches!(origin, WriteOrigin::Local | WriteOrigin::Imported) {
         drop_expired(&mut batch, policy.cutoff(now_ns), &mut dropped);
     }
-    if origin == Origin::Local {
+    if origin == WriteOrigin::Local {
         drop_outside_window(&mut batch, policy, now_ns, &mut dropped);
-        limits::refuse_long_strings(state.config.string_bytes_max, &mut batch, &mut dropped);
-        limits::refuse_new_tables(state, target, &mut batch, &mut dropped);
-        limits::refuse_new_series(state, target, &mut batch, &mut dropped);
+        limits::reject_long_strings(state.config.string_bytes_max, &mut batch, &mut dropped);
+        limits::reject_excess_tables(state, target, &mut batch, &mut dropped);
+        limits::reject_excess_series(state, target, &mut batch, &mut dropped);
         register_bare_series(state, target, &mut batch);
-        settle_conflicts(state, target, &mut batch, &mut dropped);
+        resolve_type_conflicts(state, target, &mut batch, &mut dropped);
     }
     if batch.tables.iter().all(|table| table.times.is_empty()) {
-        return Ok(Admitted::Nothing(dropped));
+        return Ok(Admission::Nothing(dropped));
     }
-    let stored = returns_stored.then(|| batch.clone());
+    let stored = return_stored.then(|| batch.clone());
     let names = target.use_stored_names(&mut batch);
-    let pieces = match state.replication.feed {
-        Some(_) => batch.cut(ENTRY_BYTES),
+    let chunks = match state.replication.source {
+        Some(_) => batch.split(ENTRY_BYTES),
         None => vec![batch],
     };
-    let entries = pieces.iter();
+    let entries = chunks.iter();
     let entries =
-        entries.map(|piece| encode_entry(names.0, names.1, origin, target.migrated, piece));
+        entries.map(|chunk| encode_entry(names.0, names.1, origin, target.migrated, chunk));
     let entries: Vec<Vec<u8>> = entries.collect();
-    if state.replication.feed.is_some()
-        && let Some(large) = entries.iter().find(|entry| entry.len() > ENTRY_BYTES_MAX)
+    if state.replication.source.is_some()
+        && let Some(oversized) = entries.iter().find(|entry| entry.len() > MAX_ENTRY_BYTES)
     {
         return Err(StorageError::PointTooLarge {
-            bytes: large.len(),
-            limit: ENTRY_BYTES_MAX,
+            bytes: oversized.len(),
+            limit: MAX_ENTRY_BYTES,
         });
     }
     let pending = entries
         .into_iter()
-        .zip(pieces)
-        .map(|(entry, piece)| Pending {
+        .zip(chunks)
+        .map(|(entry, chunk)| PendingEntry {
             entry,
             origin,
             created,
-            rows: prepare(state, names, piece, version),
+            rows: prepare(state, names, chunk, version),
         });
-    Ok(Admitted::Rows {
+    Ok(Admission::Rows {
         pending: pending.collect(),
         rejected: dropped,
         stored,
@@ -121,38 +128,42 @@ pub(crate) fn admit(
 
 /// Prepares the copy of an entry of another node's WAL. If its policy was dropped after it was written, only a marker
 /// is stored.
-pub(crate) fn admit_copy(state: &EngineState, bytes: Vec<u8>, entry: Entry) -> Pending {
-    let origin = Origin::Replicated {
+pub(crate) fn admit_copy(state: &EngineState, bytes: Vec<u8>, entry: WalEntry) -> PendingEntry {
+    let origin = WriteOrigin::Replicated {
         node: entry.header.origin.node,
         version: entry.header.stamp.version,
     };
-    let created = created(state, &entry.database, &entry.policy);
+    let created = policy_creation_version(state, &entry.database, &entry.policy);
     match created.filter(|created| *created < entry.header.stamp.version) {
         Some(created) => {
             let names = (entry.database.as_str(), entry.policy.as_str());
             let version = Some(entry.header.row_version());
-            Pending {
+            PendingEntry {
                 entry: bytes,
                 origin,
                 created,
                 rows: prepare(state, names, entry.batch, version),
             }
         }
-        None => marker(entry.header.origin, entry.header.stamp.version, None),
+        None => marker_entry(entry.header.origin, entry.header.stamp.version, None),
     }
 }
 
 /// Prepares rows of another node that this node lacks; `None` if none of them is to be stored.
-pub(crate) fn admit_rows(state: &EngineState, bytes: Vec<u8>, entry: Entry) -> Option<Pending> {
-    let origin = Origin::Replicated {
+pub(crate) fn admit_rows(
+    state: &EngineState,
+    bytes: Vec<u8>,
+    entry: WalEntry,
+) -> Option<PendingEntry> {
+    let origin = WriteOrigin::Replicated {
         node: 0,
         version: entry.header.stamp.version,
     };
-    let created = created(state, &entry.database, &entry.policy);
+    let created = policy_creation_version(state, &entry.database, &entry.policy);
     let created = created.filter(|created| *created < entry.header.stamp.version)?;
     let names = (entry.database.as_str(), entry.policy.as_str());
     let rows = prepare_rows(state, names, entry.batch, entry.versions?, created);
-    (!rows.is_empty()).then_some(Pending {
+    (!rows.is_empty()).then_some(PendingEntry {
         entry: bytes,
         origin,
         created,
@@ -161,11 +172,15 @@ pub(crate) fn admit_rows(state: &EngineState, bytes: Vec<u8>, entry: Entry) -> O
 }
 
 /// A marker for a position of another node's WAL.
-pub(crate) fn marker(at: LogPosition, version: Version, gap: Option<Gap>) -> Pending {
-    Pending {
-        entry: encode_marker(at, gap),
-        origin: Origin::Replicated {
-            node: at.node,
+pub(crate) fn marker_entry(
+    position: WalPosition,
+    version: Version,
+    gap: Option<WalGap>,
+) -> PendingEntry {
+    PendingEntry {
+        entry: encode_marker(position, gap),
+        origin: WriteOrigin::Replicated {
+            node: position.node,
             version,
         },
         created: Version::ZERO,
@@ -175,7 +190,7 @@ pub(crate) fn marker(at: LogPosition, version: Version, gap: Option<Gap>) -> Pen
 
 /// InfluxDB's index contains the series of a point whose only field is called time, although the point is not stored.
 /// In a cluster no node has such series, since they are not in the WAL that other nodes follow.
-fn register_bare_series(state: &EngineState, target: &Target, batch: &mut Batch) {
+fn register_bare_series(state: &EngineState, target: &WriteTarget, batch: &mut Batch) {
     let is_bare = |part: &points::Table| part.times.is_empty();
     if !batch.tables.iter().any(is_bare) {
         return;
@@ -184,7 +199,7 @@ fn register_bare_series(state: &EngineState, target: &Target, batch: &mut Batch)
         .into_iter()
         .partition(is_bare);
     batch.tables = tables;
-    if state.replication.feed.is_some() {
+    if state.replication.source.is_some() {
         return;
     }
     let mut bare = Batch { tables: bare };
@@ -193,11 +208,11 @@ fn register_bare_series(state: &EngineState, target: &Target, batch: &mut Batch)
     let _no_rows = prepare(state, names, bare, None);
 }
 
-fn settle_conflicts(
+fn resolve_type_conflicts(
     state: &EngineState,
-    target: &Target,
+    target: &WriteTarget,
     batch: &mut Batch,
-    dropped: &mut Rejected,
+    dropped: &mut RejectedPoints,
 ) {
     let mut tables = std::mem::take(&mut batch.tables);
     tables.sort_by(|a, b| a.measurement.cmp(&b.measurement));
@@ -205,7 +220,7 @@ fn settle_conflicts(
         let table = target.table_or_empty(&state.schema.read(), &part[0].measurement);
         let rules = TypeRules {
             shard_duration_ns: target.policy.shard_duration_ns,
-            widens: target.widens_integers,
+            widen_integers: target.widen_integers,
         };
         drop_conflicts(&table.read(), rules, part, dropped);
     }

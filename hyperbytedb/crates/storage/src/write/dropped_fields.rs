@@ -10,11 +10,11 @@ use crate::write::validate::retain;
 
 /// Removes fields that were dropped after a version, which all rows have, and rows without another field.
 pub(crate) fn remove_dropped_fields(inner: &TableInner, part: &mut PointTable, version: Version) {
-    let before = part.fields.len();
+    let field_count = part.fields.len();
     let tombstones = &inner.tombstones;
     part.fields
-        .retain(|field| !tombstones.drop_field(&field.name, (version, version)));
-    if part.fields.len() < before {
+        .retain(|field| !tombstones.is_field_dropped(&field.name, (version, version)));
+    if part.fields.len() < field_count {
         remove_empty_rows(part);
     }
 }
@@ -34,28 +34,30 @@ pub(crate) fn remove_dropped_values(
     versions: &mut RowVersions,
 ) {
     let fields = std::mem::take(&mut part.fields);
-    let mut of_values = std::mem::take(&mut versions.values).into_iter();
+    let mut versions_by_field = std::mem::take(&mut versions.values).into_iter();
     for mut field in fields {
-        let own = of_values.next().flatten();
+        let value_versions = versions_by_field.next().flatten();
         if inner
             .tombstones
-            .drop_field(&field.name, (Version::ZERO, Version::ZERO))
+            .is_field_dropped(&field.name, (Version::ZERO, Version::ZERO))
         {
             let rows = versions.rows.len();
-            let mut is_there = field.present.take().unwrap_or_else(|| vec![true; rows]);
-            for (row, is_there) in is_there.iter_mut().enumerate() {
-                let of_value = own.as_ref().map(|own| own[row]);
-                let of_value = of_value.filter(|version| *version != Version::ZERO);
-                let version = of_value.unwrap_or(versions.rows[row]);
-                *is_there &= !inner.tombstones.drop_field(&field.name, (version, version));
+            let mut validity = field.present.take().unwrap_or_else(|| vec![true; rows]);
+            for (row, is_valid) in validity.iter_mut().enumerate() {
+                let value_version = value_versions.as_ref().map(|versions| versions[row]);
+                let value_version = value_version.filter(|version| *version != Version::ZERO);
+                let version = value_version.unwrap_or(versions.rows[row]);
+                *is_valid &= !inner
+                    .tombstones
+                    .is_field_dropped(&field.name, (version, version));
             }
-            if !is_there.contains(&true) {
+            if !validity.contains(&true) {
                 continue;
             }
-            field.present = Some(is_there);
+            field.present = Some(validity);
         }
         part.fields.push(field);
-        versions.values.push(own);
+        versions.values.push(value_versions);
     }
 }
 

@@ -1,8 +1,8 @@
 //! Group commit: a single thread appends all writes to the WAL.
 //!
 //! An append with its fsync costs about as much as ten small writes, so concurrent writes share one. Writers validate,
-//! encode and sort their batches on their own threads, then queue a `Commit` and wait. This thread takes everything in
-//! the queue, up to `GROUP_MAX` commits and about `GROUP_BYTES_MAX` bytes, and processes the group
+//! encode and sort their batches on their own threads, then queue a `CommitRequest` and wait. This thread takes everything in
+//! the queue, up to `MAX_GROUP_COMMITS` commits and about `MAX_GROUP_BYTES` bytes, and processes the group
 //! under the `positions` lock:
 //!
 //! 1. It checks that each commit still matches the schema.
@@ -31,8 +31,8 @@
 //! # Group size
 //!
 //! There is no fixed delay: the commits that arrive during one fsync form the next group, so groups grow with the load.
-//! Only after a group of `MANY` or more commits does the thread yield the processor to writers that
-//! are about to queue, for about `GATHERING` at most. A single writer never waits. The queue is bounded, and
+//! Only after a group of `BUSY_GROUP_SIZE` or more commits does the thread yield the processor to writers that
+//! are about to queue, for about `GATHER_TIMEOUT` at most. A single writer never waits. The queue is bounded, and
 //! blocks writers when it is full.
 
 use std::sync::Arc;
@@ -43,46 +43,46 @@ use points::Batch;
 use tokio::sync::oneshot;
 
 use crate::clock::Version;
-use crate::config::Sync;
+use crate::config::SyncPolicy;
 use crate::error::{Result, StorageError};
 use crate::memtable::run::SortedRun;
 use crate::rows::{Rows, Versions};
 use crate::state::{EngineState, Positions};
 use crate::table::Table;
-use crate::wal::{self, Origin};
-use crate::write::admit::{self, Admitted};
-use crate::write::prepare::Prepared;
-use crate::write::target::Target;
-use crate::write::validate::Rejected;
+use crate::wal::{self, WriteOrigin};
+use crate::write::admit::{self, Admission};
+use crate::write::prepare::PreparedRows;
+use crate::write::target::WriteTarget;
+use crate::write::validate::RejectedPoints;
 
 /// The maximum number of requests in one append.
-const GROUP_MAX: usize = 512;
+const MAX_GROUP_COMMITS: usize = 512;
 /// The approximate maximum number of bytes in one append.
-const GROUP_BYTES_MAX: usize = 16 << 20;
+const MAX_GROUP_BYTES: usize = 16 << 20;
 
 /// A group with at least this many requests indicates many concurrent writers.
-const MANY: usize = 4;
+const BUSY_GROUP_SIZE: usize = 4;
 /// The approximate time to wait for more requests.
-const GATHERING: Duration = Duration::from_millis(2);
+const GATHER_TIMEOUT: Duration = Duration::from_millis(2);
 
 /// Prepared writes on their way to the WAL, all or none.
-pub(crate) struct Commit {
-    pub entries: Vec<Pending>,
+pub(crate) struct CommitRequest {
+    pub entries: Vec<PendingEntry>,
     /// Makes the write durable before it is acknowledged, whatever `sync` says.
-    pub synced: bool,
+    pub force_sync: bool,
     /// The rejected points of the request.
-    pub dropped: Rejected,
+    pub dropped: RejectedPoints,
     pub reply: oneshot::Sender<Result<WriteReport>>,
 }
 
 /// An entry to append.
-pub(crate) struct Pending {
+pub(crate) struct PendingEntry {
     /// The encoded entry, without its stamp if it originates from this node.
     pub entry: Vec<u8>,
-    pub origin: Origin,
+    pub origin: WriteOrigin,
     /// The version that created the policy for which it was prepared.
     pub created: Version,
-    pub rows: Vec<Prepared>,
+    pub rows: Vec<PreparedRows>,
 }
 
 /// The result of a write.
@@ -91,21 +91,21 @@ pub struct WriteReport {
     /// The number of stored rows.
     pub rows: usize,
     /// The points that were not stored, with the reason.
-    pub dropped: Rejected,
+    pub dropped: RejectedPoints,
     /// The position in the WAL; 0 if nothing was stored.
     pub position: u64,
     /// The stored points, if the request asked for them.
     pub stored: Option<Batch>,
 }
 
-impl Pending {
+impl PendingEntry {
     /// Returns true for a marker of another node's WAL.
     pub fn is_marker(&self) -> bool {
-        wal::header_of(&self.entry).is_some_and(|header| header.is_marker)
+        wal::decode_header(&self.entry).is_some_and(|header| header.is_marker)
     }
 }
 
-impl Commit {
+impl CommitRequest {
     pub fn row_count(&self) -> usize {
         let rows = self.entries.iter().flat_map(|entry| &entry.rows);
         rows.map(|prepared| prepared.rows.len()).sum()
@@ -117,15 +117,15 @@ impl Commit {
 }
 
 /// Commits requests from the channel until it closes.
-pub(crate) fn write_loop(state: &EngineState, commits: &Receiver<Commit>) {
+pub(crate) fn write_loop(state: &EngineState, commits: &Receiver<CommitRequest>) {
     // Counted from the oldest unsynced append, so that steady writes cannot postpone the sync.
     let mut sync_deadline: Option<Instant> = None;
-    let mut last_group = 0;
+    let mut last_group_size = 0;
     loop {
         if sync_deadline
             .take_if(|deadline| *deadline <= Instant::now())
             .is_some()
-            && let Err(error) = state.sync_log()
+            && let Err(error) = state.sync_wal()
         {
             tracing::error!(%error, "cannot sync the WAL");
         }
@@ -138,8 +138,8 @@ pub(crate) fn write_loop(state: &EngineState, commits: &Receiver<Commit>) {
             Err(RecvTimeoutError::Timeout) => continue,
             Err(RecvTimeoutError::Disconnected) => break,
         };
-        let group = gather(first, commits, last_group);
-        last_group = group.len();
+        let group = gather(first, commits, last_group_size);
+        last_group_size = group.len();
         if commit_group(state, group) {
             sync_deadline = None;
         } else if sync_deadline.is_none() {
@@ -147,7 +147,7 @@ pub(crate) fn write_loop(state: &EngineState, commits: &Receiver<Commit>) {
                 sync_interval(state).and_then(|interval| Instant::now().checked_add(interval));
         }
     }
-    if let Err(error) = state.sync_log() {
+    if let Err(error) = state.sync_wal() {
         tracing::error!(%error, "cannot sync the WAL at shutdown");
     }
 }
@@ -155,13 +155,17 @@ pub(crate) fn write_loop(state: &EngineState, commits: &Receiver<Commit>) {
 /// Collects the waiting requests. After a group from many writers, it first yields to writers that are ready to run, as
 /// long as new requests arrive: an append with its fsync costs about as much as ten small writes. With an idle
 /// processor that takes no time, and a single writer never waits.
-fn gather(first: Commit, commits: &Receiver<Commit>, last_group: usize) -> Vec<Commit> {
-    let began = Instant::now();
+fn gather(
+    first: CommitRequest,
+    commits: &Receiver<CommitRequest>,
+    last_group_size: usize,
+) -> Vec<CommitRequest> {
+    let started = Instant::now();
     let mut bytes = first.bytes();
     let mut group = vec![first];
-    let mut before = 0;
+    let mut previous_len = 0;
     loop {
-        while group.len() < GROUP_MAX && bytes < GROUP_BYTES_MAX {
+        while group.len() < MAX_GROUP_COMMITS && bytes < MAX_GROUP_BYTES {
             match commits.try_recv() {
                 Ok(commit) => {
                     bytes += commit.bytes();
@@ -170,12 +174,12 @@ fn gather(first: Commit, commits: &Receiver<Commit>, last_group: usize) -> Vec<C
                 Err(_) => break,
             }
         }
-        let is_full = group.len() >= GROUP_MAX || bytes >= GROUP_BYTES_MAX;
-        let is_all = group.len() == before || began.elapsed() >= GATHERING;
-        if last_group < MANY || is_full || is_all {
+        let is_full = group.len() >= MAX_GROUP_COMMITS || bytes >= MAX_GROUP_BYTES;
+        let is_done = group.len() == previous_len || started.elapsed() >= GATHER_TIMEOUT;
+        if last_group_size < BUSY_GROUP_SIZE || is_full || is_done {
             return group;
         }
-        before = group.len();
+        previous_len = group.len();
         std::thread::yield_now();
     }
 }
@@ -184,29 +188,30 @@ fn gather(first: Commit, commits: &Receiver<Commit>, last_group: usize) -> Vec<C
 /// remove here, so a cluster always has a limit.
 fn sync_interval(state: &EngineState) -> Option<Duration> {
     match state.config.sync {
-        Sync::Always => None,
-        Sync::Interval(interval) => Some(interval),
-        Sync::Off => state
+        SyncPolicy::Always => None,
+        SyncPolicy::Interval(interval) => Some(interval),
+        SyncPolicy::Off => state
             .replication
-            .feed
+            .source
             .is_some()
             .then_some(Duration::from_secs(1)),
     }
 }
 
 /// Appends the waiting requests together, makes them visible and replies to them; returns true if they were synced.
-fn commit_group(state: &EngineState, group: Vec<Commit>) -> bool {
+fn commit_group(state: &EngineState, group: Vec<CommitRequest>) -> bool {
     let mut positions = state.positions.lock();
-    let mut answers = Vec::with_capacity(group.len());
+    let mut replies = Vec::with_capacity(group.len());
     let mut current = Vec::with_capacity(group.len());
     for commit in group {
-        match made_current(state, commit) {
+        match revalidate(state, commit) {
             Ok(commit) => current.push(commit),
-            Err(answer) => answers.push(answer),
+            Err(reply) => replies.push(reply),
         }
     }
-    let own = stamp_all(state, &positions, &mut current);
-    let sync = state.config.sync == Sync::Always || current.iter().any(|commit| commit.synced);
+    let last_local = stamp_all(state, &positions, &mut current);
+    let sync =
+        state.config.sync == SyncPolicy::Always || current.iter().any(|commit| commit.force_sync);
     let result = append(state, positions.visible + 1, &current, sync);
     let mut position = positions.visible;
     let mut mergeable = Vec::new();
@@ -215,7 +220,7 @@ fn commit_group(state: &EngineState, group: Vec<Commit>) -> bool {
             .iter()
             .map(|commit| commit.entries.len() as u64)
             .sum::<u64>();
-        positions.own = own;
+        positions.local = last_local;
         if sync {
             positions.durable = positions.visible;
         }
@@ -235,54 +240,56 @@ fn commit_group(state: &EngineState, group: Vec<Commit>) -> bool {
             }
         } else {
             let rows = commit.entries.iter().flat_map(|pending| &pending.rows);
-            rows.for_each(Prepared::forget);
+            rows.for_each(PreparedRows::roll_back);
         }
-        answers.push((commit.reply, result.clone().map(|()| report)));
+        replies.push((commit.reply, result.clone().map(|()| report)));
     }
-    state.watched.send_replace(*positions);
+    state.positions_sender.send_replace(*positions);
     drop(positions);
-    for (reply, answer) in answers {
+    for (reply, response) in replies {
         // The caller may no longer wait for the response.
-        let _gone = reply.send(answer);
+        let _ignored = reply.send(response);
     }
-    state.merge_soon(mergeable);
+    state.schedule_run_merges(mergeable);
     sync && result.is_ok()
 }
 
 /// Gives each entry its stamp, and returns the position of the last local entry.
-fn stamp_all(state: &EngineState, positions: &Positions, current: &mut [Commit]) -> u64 {
+fn stamp_all(state: &EngineState, positions: &Positions, current: &mut [CommitRequest]) -> u64 {
     let schema_index = state.applied.schema_index();
-    let (mut own, mut position) = (positions.own, positions.visible);
+    let (mut last_local, mut position) = (positions.local, positions.visible);
     for pending in current.iter_mut().flat_map(|commit| &mut commit.entries) {
         position += 1;
         let stamp = match pending.origin {
-            Origin::Local | Origin::Imported | Origin::Forwarded => wal::Stamp {
-                version: state.clock.next(),
-                after: own,
-                schema_index,
-            },
-            Origin::Replicated { version, .. } => {
-                state.observe_foreign(version);
+            WriteOrigin::Local | WriteOrigin::Imported | WriteOrigin::Forwarded => {
+                wal::EntryStamp {
+                    version: state.clock.next(),
+                    previous_position: last_local,
+                    schema_index,
+                }
+            }
+            WriteOrigin::Replicated { version, .. } => {
+                state.observe_remote_version(version);
                 // A copy of another node's entry keeps its stamp.
-                let header = wal::header_of(&pending.entry).unwrap_or_default();
-                wal::Stamp {
+                let header = wal::decode_header(&pending.entry).unwrap_or_default();
+                wal::EntryStamp {
                     version,
                     ..header.stamp
                 }
             }
         };
-        if matches!(pending.origin, Origin::Local | Origin::Imported) {
-            own = position;
+        if matches!(pending.origin, WriteOrigin::Local | WriteOrigin::Imported) {
+            last_local = position;
         }
-        wal::stamp(&mut pending.entry, stamp);
+        wal::set_stamp(&mut pending.entry, stamp);
     }
-    own
+    last_local
 }
 
 /// Makes the rows of an appended entry visible, and records the entry for other nodes. Returns the tables that have
 /// runs to merge.
-fn publish(state: &EngineState, position: u64, pending: Pending) -> Vec<Arc<Table>> {
-    let Some(header) = wal::header_of(&pending.entry) else {
+fn publish(state: &EngineState, position: u64, pending: PendingEntry) -> Vec<Arc<Table>> {
+    let Some(header) = wal::decode_header(&pending.entry) else {
         return Vec::new();
     };
     let mut mergeable = Vec::new();
@@ -303,18 +310,21 @@ fn publish(state: &EngineState, position: u64, pending: Pending) -> Vec<Arc<Tabl
             .watermarks
             .lock()
             .replay(header.origin, gap);
-    } else if let Some(feed) = &state.replication.feed {
-        feed.ring.lock().push(position, pending.entry.into());
+    } else if let Some(source) = &state.replication.source {
+        source.ring.lock().push(position, pending.entry.into());
     }
     mergeable
 }
 
-type Answer = (oneshot::Sender<Result<WriteReport>>, Result<WriteReport>);
+type PendingReply = (oneshot::Sender<Result<WriteReport>>, Result<WriteReport>);
 
 /// Returns the commit unchanged, unless one of its measurements, series or policies was dropped since it was prepared.
 /// Then it is prepared again from its entry: in this thread nothing can be dropped before it is stored. If nothing is
 /// left to store, returns the reply.
-fn made_current(state: &EngineState, commit: Commit) -> std::result::Result<Commit, Answer> {
+fn revalidate(
+    state: &EngineState,
+    commit: CommitRequest,
+) -> std::result::Result<CommitRequest, PendingReply> {
     if commit
         .entries
         .iter()
@@ -322,9 +332,9 @@ fn made_current(state: &EngineState, commit: Commit) -> std::result::Result<Comm
     {
         return Ok(commit);
     }
-    let Commit {
+    let CommitRequest {
         entries,
-        synced,
+        force_sync,
         mut dropped,
         reply,
     } = commit;
@@ -334,8 +344,8 @@ fn made_current(state: &EngineState, commit: Commit) -> std::result::Result<Comm
             current.push(pending);
             continue;
         }
-        match prepared_again(state, pending, &mut dropped) {
-            Ok(again) => current.extend(again),
+        match prepare_again(state, pending, &mut dropped) {
+            Ok(prepared) => current.extend(prepared),
             Err(error) => return Err((reply, Err(error))),
         }
     }
@@ -346,31 +356,32 @@ fn made_current(state: &EngineState, commit: Commit) -> std::result::Result<Comm
         };
         return Err((reply, Ok(report)));
     }
-    Ok(Commit {
+    Ok(CommitRequest {
         entries: current,
-        synced,
+        force_sync,
         dropped,
         reply,
     })
 }
 
-fn is_current(state: &EngineState, pending: &Pending) -> bool {
-    pending.rows.iter().all(Prepared::is_current)
-        && wal::names_of(&pending.entry).is_some_and(|(database, policy)| {
+fn is_current(state: &EngineState, pending: &PendingEntry) -> bool {
+    pending.rows.iter().all(PreparedRows::is_current)
+        && wal::decode_names(&pending.entry).is_some_and(|(database, policy)| {
             // A marker belongs to no policy.
-            database.is_empty() || admit::created(state, database, policy) == Some(pending.created)
+            database.is_empty()
+                || admit::policy_creation_version(state, database, policy) == Some(pending.created)
         })
 }
 
 /// Prepares an entry again for the current schema. Returns nothing if none of it is to be stored.
-fn prepared_again(
+fn prepare_again(
     state: &EngineState,
-    pending: Pending,
-    dropped: &mut Rejected,
-) -> Result<Vec<Pending>> {
+    pending: PendingEntry,
+    dropped: &mut RejectedPoints,
+) -> Result<Vec<PendingEntry>> {
     let mut entry = wal::decode_entry(&pending.entry)
         .map_err(|message| StorageError::io("cannot decode", "a pending WAL entry", message))?;
-    if entry.header.origin.log != 0 {
+    if entry.header.origin.wal_id != 0 {
         return Ok(vec![admit::admit_copy(state, pending.entry, entry)]);
     }
     if entry.versions.is_some() {
@@ -380,14 +391,14 @@ fn prepared_again(
             entry,
         )));
     }
-    let target = Target::of_entry(state, &mut entry)?;
+    let target = WriteTarget::for_entry(state, &mut entry)?;
     let batch = (entry.batch, std::mem::take(dropped));
     match admit::admit(state, &target, batch, pending.origin, false)? {
-        Admitted::Nothing(rejected) => {
+        Admission::Nothing(rejected) => {
             *dropped = rejected;
             Ok(Vec::new())
         }
-        Admitted::Rows {
+        Admission::Rows {
             pending, rejected, ..
         } => {
             *dropped = rejected;
@@ -396,13 +407,13 @@ fn prepared_again(
     }
 }
 
-fn append(state: &EngineState, first: u64, group: &[Commit], sync: bool) -> Result<()> {
+fn append(state: &EngineState, first: u64, group: &[CommitRequest], sync: bool) -> Result<()> {
     let entries = || group.iter().flat_map(|commit| &commit.entries);
     let count = entries().count();
     if count == 0 {
         return Ok(());
     }
-    let bytes: usize = group.iter().map(Commit::bytes).sum();
+    let bytes: usize = group.iter().map(CommitRequest::bytes).sum();
     let encoded = entries().map(|pending| pending.entry.as_slice());
     let _span = tracing::debug_span!(
         "wal_commit",
@@ -420,8 +431,8 @@ fn append(state: &EngineState, first: u64, group: &[Commit], sync: bool) -> Resu
 /// Gives rows their version, unless each has its own, and makes them visible. Returns true if the table has runs to
 /// merge.
 fn apply(state: &EngineState, table: &Arc<Table>, mut rows: Rows, version: Version) -> bool {
-    if rows.versions == Versions::One(Version::ZERO) {
-        rows.versions = Versions::One(version);
+    if rows.versions == Versions::Uniform(Version::ZERO) {
+        rows.versions = Versions::Uniform(version);
     }
     SortedRun::new(rows).is_some_and(|run| state.push(table, run))
 }

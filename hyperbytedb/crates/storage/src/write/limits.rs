@@ -12,24 +12,24 @@ use crate::state::EngineState;
 use crate::table::schema::Schema;
 use crate::table::series_bounds::SeriesBounds;
 use crate::table::{Table, TableInner};
-use crate::write::target::Target;
-use crate::write::validate::{Rejected, retain, retain_series_of_rows};
+use crate::write::target::WriteTarget;
+use crate::write::validate::{RejectedPoints, remove_unused_series, retain};
 
 /// The limits; 0 = no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Limits {
+pub(crate) struct CardinalityLimits {
     /// The limit for one database, over all its policies.
-    pub series_max: usize,
+    pub max_series: usize,
     /// The limit for one tag key of a measurement.
-    pub tag_values_max: usize,
+    pub max_tag_values: usize,
 }
 
 /// Rejects points of new measurements beyond the limit of a database.
-pub(crate) fn refuse_new_tables(
+pub(crate) fn reject_excess_tables(
     state: &EngineState,
-    target: &Target,
+    target: &WriteTarget,
     batch: &mut Batch,
-    dropped: &mut Rejected,
+    dropped: &mut RejectedPoints,
 ) {
     let database = &target.database;
     let limit = state.config.measurements_max;
@@ -59,7 +59,7 @@ pub(crate) fn refuse_new_tables(
 }
 
 /// Rejects points with a string field of more than `limit` bytes, with InfluxDB's message; 0 = no limit.
-pub(crate) fn refuse_long_strings(limit: usize, batch: &mut Batch, dropped: &mut Rejected) {
+pub(crate) fn reject_long_strings(limit: usize, batch: &mut Batch, dropped: &mut RejectedPoints) {
     if limit == 0 {
         return;
     }
@@ -90,29 +90,29 @@ pub(crate) fn refuse_long_strings(limit: usize, batch: &mut Batch, dropped: &mut
         }
         if keep.contains(&false) {
             retain(part, &keep);
-            retain_series_of_rows(part);
+            remove_unused_series(part);
         }
     }
 }
 
 /// Rejects points of new series beyond the limit of a database.
-pub(crate) fn refuse_new_series(
+pub(crate) fn reject_excess_series(
     state: &EngineState,
-    target: &Target,
+    target: &WriteTarget,
     batch: &mut Batch,
-    dropped: &mut Rejected,
+    dropped: &mut RejectedPoints,
 ) {
-    let limits = Limits {
-        series_max: state.config.series_max,
-        tag_values_max: state.config.tag_values_max,
+    let limits = CardinalityLimits {
+        max_series: state.config.series_max,
+        max_tag_values: state.config.tag_values_max,
     };
-    if limits.series_max == 0 && limits.tag_values_max == 0 {
+    if limits.max_series == 0 && limits.max_tag_values == 0 {
         return;
     }
     let limits = (limits, &state.series_bounds);
     let schema = state.schema.read();
     let find_table = |measurement: &str| target.table(&schema, measurement);
-    refuse_series(
+    enforce_cardinality_limits(
         &schema,
         limits,
         &target.database,
@@ -124,18 +124,18 @@ pub(crate) fn refuse_new_series(
 
 /// Rejects points of a batch that would exceed the limit of series or tag values, with InfluxDB's messages. Concurrent
 /// writes do not see each other, so they may exceed the limits by the series that they add.
-fn refuse_series<'a>(
+fn enforce_cardinality_limits<'a>(
     schema: &Schema,
-    (limits, bounds): (Limits, &SeriesBounds),
+    (limits, bounds): (CardinalityLimits, &SeriesBounds),
     database: &str,
     find_table: impl Fn(&str) -> Option<&'a Arc<Table>>,
     batch: &mut Batch,
-    dropped: &mut Rejected,
+    dropped: &mut RejectedPoints,
 ) {
-    let more = batch.tables.iter().map(|part| part.series.len()).sum();
-    let check_series =
-        limits.series_max > 0 && !bounds.surely_fit(schema, database, more, limits.series_max);
-    let mut fresh = Fresh {
+    let batch_series = batch.tables.iter().map(|part| part.series.len()).sum();
+    let check_series = limits.max_series > 0
+        && !bounds.has_capacity(schema, database, batch_series, limits.max_series);
+    let mut additions = BatchAdditions {
         limits,
         series: match check_series {
             true => Some(schema.series_count(database)),
@@ -144,31 +144,32 @@ fn refuse_series<'a>(
         keys: HashSet::new(),
         values: BTreeMap::new(),
     };
-    let nothing = LazyCell::new(TableInner::default);
+    let empty_table = LazyCell::new(TableInner::default);
     for part in &mut batch.tables {
         let table = find_table(&part.measurement);
-        let read = table.map(|table| table.read());
-        let known = read.as_ref().map_or(0, |inner| inner.series.len());
-        let has_room = limits.tag_values_max == 0 || known + more <= limits.tag_values_max;
-        if has_room && !check_series {
+        let guard = table.map(|table| table.read());
+        let existing_count = guard.as_ref().map_or(0, |inner| inner.series.len());
+        let within_tag_limit =
+            limits.max_tag_values == 0 || existing_count + batch_series <= limits.max_tag_values;
+        if within_tag_limit && !check_series {
             continue;
         }
-        let inner = read.as_deref().unwrap_or_else(|| &nothing);
-        let refused: Vec<Option<String>> = part
+        let inner = guard.as_deref().unwrap_or_else(|| &empty_table);
+        let rejections: Vec<Option<String>> = part
             .series
             .iter()
-            .map(|tags| fresh.refuse(inner, &part.measurement, tags))
+            .map(|tags| additions.check_series(inner, &part.measurement, tags))
             .collect();
-        if refused.iter().any(Option::is_some) {
-            drop_series(part, &refused, dropped);
+        if rejections.iter().any(Option::is_some) {
+            drop_series(part, &rejections, dropped);
         }
     }
     batch.tables.retain(|part| !part.series.is_empty());
 }
 
 /// The series and tag values that a batch adds.
-struct Fresh {
-    limits: Limits,
+struct BatchAdditions {
+    limits: CardinalityLimits,
     /// The number of series in the database, including those that the batch adds; `None` if all are known to fit.
     series: Option<usize>,
     keys: HashSet<(String, Vec<u8>)>,
@@ -176,9 +177,14 @@ struct Fresh {
     values: BTreeMap<(String, String), HashSet<String>>,
 }
 
-impl Fresh {
+impl BatchAdditions {
     /// The reason why a series is rejected. `None` if it exists, or is counted from now on.
-    fn refuse(&mut self, inner: &TableInner, measurement: &str, tags: &TagSet) -> Option<String> {
+    fn check_series(
+        &mut self,
+        inner: &TableInner,
+        measurement: &str,
+        tags: &TagSet,
+    ) -> Option<String> {
         let key = encode_key(tags);
         if inner.series.find(&key).is_some() {
             return None;
@@ -187,14 +193,14 @@ impl Fresh {
         if self.keys.contains(&key) {
             return None;
         }
-        if let Some(reason) = self.refuse_values(inner, measurement, tags) {
+        if let Some(reason) = self.check_tag_values(inner, measurement, tags) {
             return Some(reason);
         }
         if let Some(series) = &mut self.series {
-            if *series >= self.limits.series_max {
+            if *series >= self.limits.max_series {
                 return Some(format!(
                     "max-series-per-database limit exceeded: ({})",
-                    self.limits.series_max
+                    self.limits.max_series
                 ));
             }
             *series += 1;
@@ -207,22 +213,22 @@ impl Fresh {
         None
     }
 
-    fn refuse_values(
+    fn check_tag_values(
         &self,
         inner: &TableInner,
         measurement: &str,
         tags: &TagSet,
     ) -> Option<String> {
-        let limit = self.limits.tag_values_max;
+        let limit = self.limits.max_tag_values;
         if limit == 0 {
             return None;
         }
         tags.0.iter().find_map(|(tag, value)| {
             let stored = inner.series.index().values(tag);
             let added = self.values.get(&(measurement.to_string(), tag.clone()));
-            let known = stored.is_some_and(|values| values.get(value).is_some())
+            let exists = stored.is_some_and(|values| values.get(value).is_some())
                 || added.is_some_and(|values| values.contains(value));
-            if known {
+            if exists {
                 return None;
             }
             let is_new = |value: &&String| stored.is_none_or(|values| values.get(value).is_none());
@@ -238,17 +244,17 @@ impl Fresh {
 }
 
 /// Removes rejected series and their points.
-fn drop_series(part: &mut PointTable, refused: &[Option<String>], dropped: &mut Rejected) {
+fn drop_series(part: &mut PointTable, rejections: &[Option<String>], dropped: &mut RejectedPoints) {
     let keep: Vec<bool> = part
-        .series_of_row
+        .series_indexes
         .iter()
-        .map(|series| refused[*series as usize].is_none())
+        .map(|series| rejections[*series as usize].is_none())
         .collect();
     let points = keep.iter().filter(|keep| !**keep).count();
-    let reason = refused.iter().flatten().next();
+    let reason = rejections.iter().flatten().next();
     dropped.add(|| reason.cloned().unwrap_or_default(), points);
     retain(part, &keep);
-    retain_series_of_rows(part);
+    remove_unused_series(part);
 }
 
 #[cfg(test)]
@@ -261,14 +267,18 @@ mod tests {
     }
 
     /// The times that are accepted from a batch written to an empty database, and the rejected points.
-    fn limited(lines: &str, series_max: usize, tag_values_max: usize) -> (Vec<i64>, Rejected) {
+    fn apply_limits(
+        lines: &str,
+        max_series: usize,
+        max_tag_values: usize,
+    ) -> (Vec<i64>, RejectedPoints) {
         let mut batch = batch(lines);
-        let mut dropped = Rejected::default();
-        let limits = Limits {
-            series_max,
-            tag_values_max,
+        let mut dropped = RejectedPoints::default();
+        let limits = CardinalityLimits {
+            max_series,
+            max_tag_values,
         };
-        refuse_series(
+        enforce_cardinality_limits(
             &Schema::default(),
             (limits, &SeriesBounds::default()),
             "db",
@@ -278,9 +288,9 @@ mod tests {
         );
         for part in &batch.tables {
             assert!(
-                part.series_of_row
+                part.series_indexes
                     .iter()
-                    .all(|at| (*at as usize) < part.series.len())
+                    .all(|index| (*index as usize) < part.series.len())
             );
         }
         let mut times: Vec<i64> = batch
@@ -295,15 +305,15 @@ mod tests {
     const LINES: &str = "cpu,host=a v=1 1\ncpu,host=b v=1 2\ncpu,host=a v=1 3\nmem,host=c v=1 4\ncpu,host=c v=1 5\ncpu,host=b v=1 6";
 
     #[test]
-    fn without_limits_everything_is_taken() {
-        let (times, dropped) = limited(LINES, 0, 0);
+    fn no_limits_accepts_all_points() {
+        let (times, dropped) = apply_limits(LINES, 0, 0);
         assert_eq!(times, [1, 2, 3, 4, 5, 6]);
-        assert_eq!(dropped, Rejected::default());
+        assert_eq!(dropped, RejectedPoints::default());
     }
 
     #[test]
-    fn a_value_too_many_drops_its_points_only() {
-        let (times, dropped) = limited(LINES, 0, 2);
+    fn tag_value_limit_rejects_only_excess_value() {
+        let (times, dropped) = apply_limits(LINES, 0, 2);
         assert_eq!(times, [1, 2, 3, 4, 6]);
         assert_eq!(
             dropped.reason,
@@ -313,8 +323,8 @@ mod tests {
     }
 
     #[test]
-    fn series_are_counted_over_all_measurements() {
-        let (times, dropped) = limited(LINES, 3, 0);
+    fn series_limit_counts_all_measurements() {
+        let (times, dropped) = apply_limits(LINES, 3, 0);
         assert_eq!(times.len(), 5);
         assert_eq!(
             dropped.reason,

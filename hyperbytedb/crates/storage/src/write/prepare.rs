@@ -13,22 +13,22 @@ use crate::rows::merge::{MergeOptions, merge};
 use crate::rows::{Column, Rows, Versions};
 use crate::series::{SeriesId, encode_key};
 use crate::state::EngineState;
-use crate::table::{Registered, Table, TableInner};
+use crate::table::{RegisteredSeries, Table, TableInner};
 use crate::wal::RowVersions;
 use crate::write::dropped_fields::{has_value, remove_dropped_fields, remove_dropped_values};
-use crate::write::validate::{retain, retain_series_of_rows, type_of};
+use crate::write::validate::{remove_unused_series, retain, values_type};
 
 /// Rows of one measurement, ready to be committed.
-pub(crate) struct Prepared {
+pub(crate) struct PreparedRows {
     pub table: Arc<Table>,
     pub rows: Rows,
     /// The number of series that the table had dropped when the rows got their ids.
-    drops: u64,
+    drop_count: u64,
     /// Series that did not exist before.
-    new: Vec<SeriesId>,
+    new_series: Vec<SeriesId>,
 }
 
-impl Prepared {
+impl PreparedRows {
     /// Returns false if the measurement, or a field or series with a value, was dropped meanwhile.
     pub fn is_current(&self) -> bool {
         if self.table.is_dropped() {
@@ -41,17 +41,17 @@ impl Prepared {
             return false;
         }
         let series = &inner.series;
-        let mut of_rows = self.rows.series.chunk_by(|a, b| a == b);
-        series.drops() == self.drops || of_rows.all(|rows| series.is_live(rows[0]))
+        let mut by_series = self.rows.series.chunk_by(|a, b| a == b);
+        series.drop_count() == self.drop_count || by_series.all(|rows| series.is_live(rows[0]))
     }
 }
 
-impl Prepared {
+impl PreparedRows {
     /// Removes the new series of a write that is not stored from the index. Nothing may be committed meanwhile. Another
     /// write that was prepared with one of these series notices that it is gone.
-    pub fn forget(&self) {
-        if !self.new.is_empty() {
-            self.table.write().forget_unwritten(&self.new);
+    pub fn roll_back(&self) {
+        if !self.new_series.is_empty() {
+            self.table.write().forget_unwritten(&self.new_series);
         }
     }
 }
@@ -63,16 +63,16 @@ pub(crate) fn prepare(
     names: (&str, &str),
     batch: Batch,
     version: Option<Version>,
-) -> Vec<Prepared> {
+) -> Vec<PreparedRows> {
     let mut prepared = Vec::new();
     for (measurement, mut parts) in by_measurement(batch) {
-        let known = state
+        let existing = state
             .schema
             .read()
-            .stored_table_of(names, &measurement)
+            .find_stored_table(names, &measurement)
             .cloned();
-        let table = known.unwrap_or_else(|| {
-            state.table_or_new(&TableName {
+        let table = existing.unwrap_or_else(|| {
+            state.get_or_create_table(&TableName {
                 database: names.0.to_string(),
                 policy: names.1.to_string(),
                 measurement,
@@ -82,7 +82,7 @@ pub(crate) fn prepare(
             remove_deleted(&table.read(), &mut parts, version);
         }
         if !parts.is_empty() {
-            prepared.push(rows_of(&table, parts));
+            prepared.push(prepare_table(&table, parts));
         }
     }
     prepared
@@ -96,7 +96,7 @@ pub(crate) fn prepare_rows(
     mut batch: Batch,
     mut versions: RowVersions,
     created: Version,
-) -> Vec<Prepared> {
+) -> Vec<PreparedRows> {
     let Some(mut part) = batch.tables.pop() else {
         return Vec::new();
     };
@@ -105,33 +105,33 @@ pub(crate) fn prepare_rows(
         policy: policy.to_string(),
         measurement: part.measurement.clone(),
     };
-    let table = state.table_or_new(&name);
+    let table = state.get_or_create_table(&name);
     remove_dropped_values(&table.read(), &mut part, &mut versions);
     let visible = visible_rows(&table.read(), &part, &versions, created);
     let Some(first) = visible.first() else {
         return Vec::new();
     };
-    let is_whole = visible.len() == part.times.len();
-    if !is_whole {
-        let series = part.series_of_row[*first as usize];
-        let mut kept = vec![series; part.times.len()];
+    let all_visible = visible.len() == part.times.len();
+    if !all_visible {
+        let series = part.series_indexes[*first as usize];
+        let mut visible_series = vec![series; part.times.len()];
         for row in &visible {
-            kept[*row as usize] = part.series_of_row[*row as usize];
+            visible_series[*row as usize] = part.series_indexes[*row as usize];
         }
-        part.series_of_row = kept;
+        part.series_indexes = visible_series;
     }
     // Series without a row must not enter the index: the other node may have sent them because its files still contain
     // their deleted points.
-    retain_series_of_rows(&mut part);
-    let (mut rows, series, drops) = unsorted(&table, part, Some(versions));
-    if !is_whole {
+    remove_unused_series(&mut part);
+    let (mut rows, series, drop_count) = unsorted_rows(&table, part, Some(versions));
+    if !all_visible {
         rows = rows.take(&visible, None);
     }
-    vec![Prepared {
+    vec![PreparedRows {
         table,
-        rows: sorted(vec![rows]),
-        drops,
-        new: series.new,
+        rows: merge_sorted(vec![rows]),
+        drop_count,
+        new_series: series.new_ids,
     }]
 }
 
@@ -143,21 +143,24 @@ fn visible_rows(
     created: Version,
 ) -> Vec<u32> {
     let oldest = versions.rows.iter().min().copied().unwrap_or_default();
-    let stones = inner.tombstones.iter().map(|held| &held.stone);
-    let stones = stones.filter(|stone| stone.fields().is_none());
-    let stones = stones.filter(|stone| stone.tombstone.version > oldest);
-    let stones: Vec<_> = stones
-        .map(|stone| {
-            let is_met = |tags: &TagSet| stone.filter().matches_key(&encode_key(tags));
-            (stone, part.series.iter().map(is_met).collect::<Vec<bool>>())
+    let tombstones = inner.tombstones.iter().map(|resolved| &resolved.definition);
+    let tombstones = tombstones.filter(|tombstone| tombstone.fields().is_none());
+    let tombstones = tombstones.filter(|tombstone| tombstone.tombstone.version > oldest);
+    let tombstones: Vec<_> = tombstones
+        .map(|tombstone| {
+            let is_match = |tags: &TagSet| tombstone.filter().matches_key(&encode_key(tags));
+            (
+                tombstone,
+                part.series.iter().map(is_match).collect::<Vec<bool>>(),
+            )
         })
         .collect();
     let is_visible = |row: &u32| {
         let row = *row as usize;
-        let (version, series) = (versions.rows[row], part.series_of_row[row] as usize);
-        let is_hidden = stones
-            .iter()
-            .any(|(stone, met)| met[series] && stone.hides_at(part.times[row], version));
+        let (version, series) = (versions.rows[row], part.series_indexes[row] as usize);
+        let is_hidden = tombstones.iter().any(|(tombstone, matched)| {
+            matched[series] && tombstone.hides_at(part.times[row], version)
+        });
         (version > created || version.is_migrated()) && !is_hidden && has_value(part, row)
     };
     (0..part.times.len() as u32).filter(is_visible).collect()
@@ -178,81 +181,85 @@ fn remove_deleted(inner: &TableInner, parts: &mut Vec<PointTable>, version: Vers
     for part in &mut *parts {
         remove_dropped_fields(inner, part, version);
     }
-    let stones = inner.tombstones.iter().map(|held| &held.stone);
-    let stones = stones.filter(|stone| stone.fields().is_none());
-    for stone in stones.filter(|stone| stone.tombstone.hides_version(version)) {
+    let tombstones = inner.tombstones.iter().map(|resolved| &resolved.definition);
+    let tombstones = tombstones.filter(|tombstone| tombstone.fields().is_none());
+    for tombstone in tombstones.filter(|tombstone| tombstone.tombstone.hides_version(version)) {
         for part in &mut *parts {
-            let is_met = |tags: &TagSet| stone.filter().matches_key(&encode_key(tags));
-            let met: Vec<bool> = part.series.iter().map(is_met).collect();
-            let rows = part.series_of_row.iter().zip(&part.times);
+            let is_match = |tags: &TagSet| tombstone.filter().matches_key(&encode_key(tags));
+            let matched: Vec<bool> = part.series.iter().map(is_match).collect();
+            let rows = part.series_indexes.iter().zip(&part.times);
             let keep: Vec<bool> = rows
-                .map(|(series, time)| !(met[*series as usize] && stone.hides_at(*time, version)))
+                .map(|(series, time)| {
+                    !(matched[*series as usize] && tombstone.hides_at(*time, version))
+                })
                 .collect();
             retain(part, &keep);
         }
     }
     for part in &mut *parts {
-        retain_series_of_rows(part);
+        remove_unused_series(part);
     }
     parts.retain(|part| !part.times.is_empty());
 }
 
 /// Registers the fields and series of a measurement's part of a batch, and sorts its rows. The rows get their version
 /// when the write is committed.
-fn rows_of(table: &Arc<Table>, parts: Vec<PointTable>) -> Prepared {
+fn prepare_table(table: &Arc<Table>, parts: Vec<PointTable>) -> PreparedRows {
     let mut sources = Vec::with_capacity(parts.len());
-    let mut drops = u64::MAX;
-    let mut new = Vec::new();
+    let mut drop_count = u64::MAX;
+    let mut new_series = Vec::new();
     for part in parts {
-        let (rows, series, drops_then) = unsorted(table, part, None);
-        new.extend(series.new);
+        let (rows, series, part_drop_count) = unsorted_rows(table, part, None);
+        new_series.extend(series.new_ids);
         // The first part got its ids first.
-        drops = drops.min(drops_then);
+        drop_count = drop_count.min(part_drop_count);
         sources.push(rows);
     }
-    Prepared {
+    PreparedRows {
         table: table.clone(),
-        rows: sorted(sources),
-        drops,
-        new,
+        rows: merge_sorted(sources),
+        drop_count,
+        new_series,
     }
 }
 
 /// Registers the fields and series of one part; its rows stay in their order. Also returns how many series had been
 /// dropped at that time.
-fn unsorted(
+fn unsorted_rows(
     table: &Arc<Table>,
     part: PointTable,
     versions: Option<RowVersions>,
-) -> (Rows, Registered, u64) {
-    let (series, drops) = register(table, &part.series);
-    let ids = columns_of(table, &part.fields);
-    let (versions, of_values) = match versions {
-        Some(versions) => (Versions::Each(versions.rows), versions.values),
-        None => (Versions::One(Version::ZERO), Vec::new()),
+) -> (Rows, RegisteredSeries, u64) {
+    let (series, drop_count) = register_series(table, &part.series);
+    let ids = register_columns(table, &part.fields);
+    let (versions, value_versions) = match versions {
+        Some(versions) => (Versions::PerRow(versions.rows), versions.values),
+        None => (Versions::Uniform(Version::ZERO), Vec::new()),
     };
-    let mut of_values = of_values.into_iter();
+    let mut value_versions = value_versions.into_iter();
     let columns = ids.into_iter().zip(part.fields);
     let mut columns: Vec<Column> = columns
         .map(|(id, field)| Column {
             id,
-            values: array_of(field),
-            value_versions: of_values.next().flatten(),
+            values: into_array(field),
+            value_versions: value_versions.next().flatten(),
         })
         .collect();
     columns.sort_by_key(|column| column.id);
-    let of_row = part.series_of_row.iter();
+    let row_series = part.series_indexes.iter();
     let rows = Rows {
-        series: of_row.map(|at| series.ids[*at as usize]).collect(),
+        series: row_series
+            .map(|index| series.ids[*index as usize])
+            .collect(),
         times: part.times,
         versions,
         columns,
     };
-    (rows, series, drops)
+    (rows, series, drop_count)
 }
 
 /// Merges several sets of rows into a sorted one.
-fn sorted(mut sources: Vec<Rows>) -> Rows {
+fn merge_sorted(mut sources: Vec<Rows>) -> Rows {
     if let [rows] = sources.as_slice()
         && is_sorted(rows)
         && let Some(rows) = sources.pop()
@@ -264,19 +271,20 @@ fn sorted(mut sources: Vec<Rows>) -> Rows {
 }
 
 /// The ids of series, created if necessary, and how many series had been dropped at that time.
-fn register(table: &Table, series: &[TagSet]) -> (Registered, u64) {
+fn register_series(table: &Table, series: &[TagSet]) -> (RegisteredSeries, u64) {
     let keys: Vec<Vec<u8>> = series.iter().map(encode_key).collect();
     {
         let inner = table.read();
-        let known: Option<Vec<SeriesId>> = keys.iter().map(|key| inner.series.find(key)).collect();
-        if let Some(ids) = known {
-            let new = Vec::new();
-            return (Registered { ids, new }, inner.series.drops());
+        let existing: Option<Vec<SeriesId>> =
+            keys.iter().map(|key| inner.series.find(key)).collect();
+        if let Some(ids) = existing {
+            let new_ids = Vec::new();
+            return (RegisteredSeries { ids, new_ids }, inner.series.drop_count());
         }
     }
     let mut inner = table.write();
     let registered = inner.register_series(&keys);
-    (registered, inner.series.drops())
+    (registered, inner.series.drop_count())
 }
 
 fn is_sorted(rows: &Rows) -> bool {
@@ -285,24 +293,24 @@ fn is_sorted(rows: &Rows) -> bool {
     })
 }
 
-fn columns_of(table: &Table, fields: &[FieldColumn]) -> Vec<u32> {
-    let known: Option<Vec<u32>> = {
+fn register_columns(table: &Table, fields: &[FieldColumn]) -> Vec<u32> {
+    let existing: Option<Vec<u32>> = {
         let inner = table.read();
         fields
             .iter()
-            .map(|field| inner.column_of(&field.name, type_of(&field.values)))
+            .map(|field| inner.find_column(&field.name, values_type(&field.values)))
             .collect()
     };
-    known.unwrap_or_else(|| {
+    existing.unwrap_or_else(|| {
         let mut inner = table.write();
         fields
             .iter()
-            .map(|field| inner.add_column(&field.name, type_of(&field.values)))
+            .map(|field| inner.add_column(&field.name, values_type(&field.values)))
             .collect()
     })
 }
 
-fn array_of(field: FieldColumn) -> ArrayRef {
+fn into_array(field: FieldColumn) -> ArrayRef {
     let nulls = field
         .present
         .map(|present| NullBuffer::new(BooleanBuffer::from(present)));

@@ -13,12 +13,12 @@ use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::schema::Schema;
-use crate::wal::{Entry, Origin};
-use crate::write::validate::Rejected;
+use crate::wal::{WalEntry, WriteOrigin};
+use crate::write::validate::RejectedPoints;
 
 /// What becomes of points that use a name from before a rename.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum OldNames {
+pub enum OldNamePolicy {
     /// For clients that have not been told of the rename.
     #[default]
     Forward,
@@ -28,7 +28,7 @@ pub enum OldNames {
 
 /// The target of a write. It fixes all names at one moment, so that a write lies before or after a rename as a whole.
 /// Tables must be looked up through it: by then, their names may denote other ones.
-pub(crate) struct Target {
+pub(crate) struct WriteTarget {
     pub database: String,
     stored_as: Option<String>,
     pub policy: Policy,
@@ -36,7 +36,7 @@ pub(crate) struct Target {
     pub created: Version,
     measurements: MeasurementNames,
     /// Whether integers are stored as floats in fields that have floats.
-    pub widens_integers: bool,
+    pub widen_integers: bool,
     /// The version of the rows, if a migration copies them.
     pub migrated: Option<Version>,
 }
@@ -50,20 +50,20 @@ pub enum MigratedWrite {
     Run(Version),
 }
 
-impl Target {
+impl WriteTarget {
     /// The target of a request. A migration means the database that it names, never one that was renamed from it.
     ///
     /// # Errors
     /// When the database or policy does not exist, or the database is not the pinned one.
-    pub fn of_request(
+    pub fn for_request(
         state: &EngineState,
         (database, policy): (&str, Option<&str>),
-        origin: Origin,
+        origin: WriteOrigin,
         pin: Option<&DatabasePin>,
     ) -> Result<Self> {
         let schema = state.schema.read();
         let record = match origin {
-            Origin::Imported => schema.database(database)?,
+            WriteOrigin::Imported => schema.database(database)?,
             _ => schema.write_target(database, state.clock.now_ns())?,
         };
         if pin.is_some_and(|pin| !pin.matches(Some(record))) {
@@ -93,19 +93,24 @@ impl Target {
     }
 
     /// Forwards or rejects the points of measurements with old names.
-    pub fn resolve_old_names(&self, batch: &mut Batch, rule: OldNames, now_ns: i64) -> Rejected {
-        let mut rejected = Rejected::default();
+    pub fn resolve_old_names(
+        &self,
+        batch: &mut Batch,
+        rule: OldNamePolicy,
+        now_ns: i64,
+    ) -> RejectedPoints {
+        let mut rejected = RejectedPoints::default();
         batch.tables.retain_mut(|part| {
-            let Some(new) = self.measurements.forwarded(&part.measurement, now_ns) else {
+            let Some(new_name) = self.measurements.forwarded(&part.measurement, now_ns) else {
                 return true;
             };
-            if rule == OldNames::Forward {
-                part.measurement = new.to_string();
+            if rule == OldNamePolicy::Forward {
+                part.measurement = new_name.to_string();
                 return true;
             }
             let reason = || {
                 format!(
-                    "measurement {:?} was renamed to {new:?}: write to the new name, or free the old name with DROP \
+                    "measurement {:?} was renamed to {new_name:?}: write to the new name, or free the old name with DROP \
                      MEASUREMENT",
                     part.measurement
                 )
@@ -120,7 +125,7 @@ impl Target {
     ///
     /// # Errors
     /// When the database or policy does not exist.
-    pub fn of_entry(state: &EngineState, entry: &mut Entry) -> Result<Self> {
+    pub fn for_entry(state: &EngineState, entry: &mut WalEntry) -> Result<Self> {
         let schema = state.schema.read();
         let database = schema.stored_database(&entry.database);
         let database =
@@ -145,7 +150,7 @@ impl Target {
             created: policy.created.max(database.created),
             policy,
             measurements: database.measurement_names.clone(),
-            widens_integers: state.config.widen_integers,
+            widen_integers: state.config.widen_integers,
             migrated: None,
         })
     }
@@ -158,7 +163,7 @@ impl Target {
 
     /// The table of a measurement, if it exists.
     pub fn table<'a>(&self, schema: &'a Schema, measurement: &str) -> Option<&'a Arc<Table>> {
-        schema.stored_table_of(self.stored_names(), self.measurements.stored(measurement))
+        schema.find_stored_table(self.stored_names(), self.measurements.stored(measurement))
     }
 
     /// The table of a measurement, or an empty stand-in with its declared types.
@@ -182,13 +187,13 @@ impl Target {
     fn translate(
         &self,
         batch: &mut Batch,
-        name_of: impl for<'a> Fn(&'a MeasurementNames, &'a str) -> &'a str,
+        map_name: impl for<'a> Fn(&'a MeasurementNames, &'a str) -> &'a str,
     ) {
         if self.measurements.is_empty() {
             return;
         }
         for part in &mut batch.tables {
-            part.measurement = name_of(&self.measurements, &part.measurement).to_string();
+            part.measurement = map_name(&self.measurements, &part.measurement).to_string();
         }
     }
 }

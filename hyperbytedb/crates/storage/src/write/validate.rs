@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use points::duration::go_duration;
+use points::duration::format_go_duration;
 use points::{Batch, FieldColumn, FieldType, Strings, Table as PointTable, Values};
 
 use crate::catalog::database::{Policy, shard_group};
 use crate::table::TableInner;
 use crate::write::widen::widen;
 
-const ALWAYS: (i64, i64) = (i64::MIN, i64::MAX);
+const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 
 /// The reasons why some points of a write were not stored.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Rejected {
+pub struct RejectedPoints {
     /// The first reason with InfluxDB's wording, except for expired points.
     pub reason: String,
     pub points: usize,
@@ -21,17 +21,17 @@ pub struct Rejected {
     pub expired: usize,
 }
 
-impl Rejected {
+impl RejectedPoints {
     /// The number of points that were not stored.
     #[must_use]
-    pub fn all(&self) -> usize {
+    pub fn total(&self) -> usize {
         self.points + self.expired
     }
 
     /// The reason reported to the client, and the number of points. As in InfluxDB, expired points are reported only if
     /// nothing else is wrong, and are never counted with others: a client can do something about the others.
     #[must_use]
-    pub fn told(&self) -> Option<(&str, usize)> {
+    pub fn client_report(&self) -> Option<(&str, usize)> {
         match (self.points, self.expired) {
             (0, 0) => None,
             (0, expired) => Some(("points beyond retention policy", expired)),
@@ -53,16 +53,16 @@ pub struct TypeRules {
     /// The length of a shard group, in which a field has one type.
     pub shard_duration_ns: i64,
     /// Store integers as floats where a field has floats.
-    pub widens: bool,
+    pub widen_integers: bool,
 }
 
-fn is_widening(own: FieldType, existing: FieldType) -> bool {
-    existing == FieldType::Float && matches!(own, FieldType::Integer | FieldType::Unsigned)
+fn is_widening(incoming: FieldType, existing: FieldType) -> bool {
+    existing == FieldType::Float && matches!(incoming, FieldType::Integer | FieldType::Unsigned)
 }
 
 /// The type of a column of values.
 #[must_use]
-pub fn type_of(values: &Values) -> FieldType {
+pub fn values_type(values: &Values) -> FieldType {
     match values {
         Values::Float(_) => FieldType::Float,
         Values::Integer(_) => FieldType::Integer,
@@ -73,11 +73,11 @@ pub fn type_of(values: &Values) -> FieldType {
 }
 
 /// Drops the points whose time is below `cutoff`.
-pub fn drop_expired(batch: &mut Batch, cutoff: i64, dropped: &mut Rejected) {
+pub fn drop_expired(batch: &mut Batch, cutoff: i64, dropped: &mut RejectedPoints) {
     if cutoff == i64::MIN {
         return;
     }
-    dropped.expired += keep_times(batch, |time| time >= cutoff);
+    dropped.expired += retain_by_time(batch, |time| time >= cutoff);
 }
 
 /// Drops the points outside the write limits of a policy.
@@ -85,28 +85,28 @@ pub fn drop_outside_window(
     batch: &mut Batch,
     policy: &Policy,
     now_ns: i64,
-    dropped: &mut Rejected,
+    dropped: &mut RejectedPoints,
 ) {
     let (from, to) = policy.write_window(now_ns);
-    if (from, to) == ALWAYS {
+    if (from, to) == ALL_TIME {
         return;
     }
-    let outside = keep_times(batch, |time| (from..=to).contains(&time));
+    let outside = retain_by_time(batch, |time| (from..=to).contains(&time));
     let expired = dropped.expired;
     let reason = || {
         let mut window = Vec::new();
         if policy.past_limit_ns > 0 {
-            window.push(format!("-{}", go_duration(policy.past_limit_ns)));
+            window.push(format!("-{}", format_go_duration(policy.past_limit_ns)));
         }
         if policy.future_limit_ns > 0 {
-            window.push(go_duration(policy.future_limit_ns));
+            window.push(format_go_duration(policy.future_limit_ns));
         }
         // Clients recognise these first words, and know that a retry is useless.
         format!(
             "points beyond retention policy: dropped {} points outside retention policy of duration {} and {outside} \
              points outside write window ({})",
             expired,
-            go_duration(policy.duration_ns),
+            format_go_duration(policy.duration_ns),
             window.join(" to ")
         )
     };
@@ -114,20 +114,20 @@ pub fn drop_outside_window(
 }
 
 /// Keeps the points whose time is wanted. Returns the number of removed points.
-fn keep_times(batch: &mut Batch, is_wanted: impl Fn(i64) -> bool) -> usize {
-    let mut others = 0;
+fn retain_by_time(batch: &mut Batch, predicate: impl Fn(i64) -> bool) -> usize {
+    let mut removed = 0;
     for table in &mut batch.tables {
-        let keep: Vec<bool> = table.times.iter().map(|time| is_wanted(*time)).collect();
+        let keep: Vec<bool> = table.times.iter().map(|time| predicate(*time)).collect();
         let count = keep.iter().filter(|keep| !**keep).count();
         if count > 0 {
-            others += count;
+            removed += count;
             retain(table, &keep);
             // A series without a point must not be registered.
-            retain_series_of_rows(table);
+            remove_unused_series(table);
         }
     }
     batch.tables.retain(|table| !table.times.is_empty());
-    others
+    removed
 }
 
 /// Drops points with a field whose type differs from its type in their shard group. As in InfluxDB, each shard has its
@@ -136,33 +136,38 @@ pub fn drop_conflicts(
     inner: &TableInner,
     rules: TypeRules,
     tables: &mut [PointTable],
-    dropped: &mut Rejected,
+    dropped: &mut RejectedPoints,
 ) {
-    let unsure = unsure_fields(inner, tables);
-    if unsure.is_empty() {
+    let ambiguous = ambiguous_fields(inner, tables);
+    if ambiguous.is_empty() {
         return;
     }
-    let mut types = GroupTypes {
+    let mut types = ShardGroupTypes {
         inner,
         rules,
-        floats: match rules.widens {
-            true => floats_of(inner, &unsure, tables),
+        floats: match rules.widen_integers {
+            true => float_fields(inner, &ambiguous, tables),
             false => BTreeSet::new(),
         },
-        known: BTreeMap::new(),
-        latest: None,
+        cache: BTreeMap::new(),
+        last_lookup: None,
     };
     for table in tables {
         let mut keep = vec![true; table.times.len()];
         let mut by_name: BTreeMap<&String, Vec<&FieldColumn>> = BTreeMap::new();
         for field in &table.fields {
-            if let Some(name) = unsure.get(&field.name) {
+            if let Some(name) = ambiguous.get(&field.name) {
                 by_name.entry(name).or_default().push(field);
             }
         }
         let widenings: Vec<(&String, Vec<usize>)> = by_name
             .into_iter()
-            .map(|(name, fields)| (name, types.settle(name, &fields, table, &mut keep, dropped)))
+            .map(|(name, fields)| {
+                (
+                    name,
+                    types.check_field(name, &fields, table, &mut keep, dropped),
+                )
+            })
             .collect();
         for (name, rows) in widenings.iter().filter(|(_, rows)| !rows.is_empty()) {
             widen(table, name, rows);
@@ -172,70 +177,70 @@ pub fn drop_conflicts(
 }
 
 /// The fields that have, or would get, more than one type overall.
-fn unsure_fields(inner: &TableInner, tables: &[PointTable]) -> BTreeSet<String> {
+fn ambiguous_fields(inner: &TableInner, tables: &[PointTable]) -> BTreeSet<String> {
     let fields = tables.iter().flat_map(|table| &table.fields);
-    let is_unsure = |field: &&FieldColumn| match inner.columns_of(&field.name) {
-        [id] => inner.read_type(&inner.columns[*id as usize]) != type_of(&field.values),
-        _ => inner.declared_type(&field.name) != Some(type_of(&field.values)),
+    let is_ambiguous = |field: &&FieldColumn| match inner.field_columns(&field.name) {
+        [id] => inner.read_type(&inner.columns[*id as usize]) != values_type(&field.values),
+        _ => inner.declared_type(&field.name) != Some(values_type(&field.values)),
     };
-    let unsure = fields.filter(is_unsure);
-    unsure.map(|field| field.name.clone()).collect()
+    let ambiguous = fields.filter(is_ambiguous);
+    ambiguous.map(|field| field.name.clone()).collect()
 }
 
 /// Which of some fields have floats, stored ones or new ones.
-fn floats_of(
+fn float_fields(
     inner: &TableInner,
     fields: &BTreeSet<String>,
     tables: &[PointTable],
 ) -> BTreeSet<String> {
     let new = tables.iter().flat_map(|table| &table.fields);
-    let new = new.filter(|field| type_of(&field.values) == FieldType::Float);
+    let new = new.filter(|field| values_type(&field.values) == FieldType::Float);
     let new: BTreeSet<&String> = new.map(|field| &field.name).collect();
     let has_floats =
-        |name: &&String| inner.column_of(name, FieldType::Float).is_some() || new.contains(name);
+        |name: &&String| inner.find_column(name, FieldType::Float).is_some() || new.contains(name);
     fields.iter().filter(has_floats).cloned().collect()
 }
 
 /// The types of fields in shard groups.
-struct GroupTypes<'a> {
+struct ShardGroupTypes<'a> {
     inner: &'a TableInner,
     rules: TypeRules,
     /// Fields whose integers are widened, since they have floats in any shard group or in the write itself.
     floats: BTreeSet<String>,
     /// By field and start of the shard group.
-    known: BTreeMap<(String, i64), FieldType>,
+    cache: BTreeMap<(String, i64), FieldType>,
     /// The last result, with the shard group's first and last time.
-    latest: Option<(String, (i64, i64), FieldType)>,
+    last_lookup: Option<(String, (i64, i64), FieldType)>,
 }
 
-impl GroupTypes<'_> {
+impl ShardGroupTypes<'_> {
     /// Marks the rows with a field value whose type differs from the group's, and returns the rows whose integers are
     /// to be widened. `fields` are the table's columns with that name.
-    fn settle(
+    fn check_field(
         &mut self,
         name: &str,
         fields: &[&FieldColumn],
         table: &PointTable,
         keep: &mut [bool],
-        dropped: &mut Rejected,
+        dropped: &mut RejectedPoints,
     ) -> Vec<usize> {
         let mut widened = Vec::new();
         for (row, keep) in keep.iter_mut().enumerate() {
             for field in fields {
-                let is_there = field.present.as_ref().is_none_or(|present| present[row]);
-                if !is_there || !*keep {
+                let is_present = field.present.as_ref().is_none_or(|present| present[row]);
+                if !is_present || !*keep {
                     continue;
                 }
-                let own = type_of(&field.values);
-                let existing = self.type_at(name, table.times[row], own);
-                if self.rules.widens && is_widening(own, existing) {
+                let incoming = values_type(&field.values);
+                let existing = self.type_at(name, table.times[row], incoming);
+                if self.rules.widen_integers && is_widening(incoming, existing) {
                     widened.push(row);
-                } else if existing != own {
+                } else if existing != incoming {
                     *keep = false;
                     dropped.add(
                         || {
                             format!(
-                                "field type conflict: input field \"{name}\" on measurement \"{}\" is type {own}, already exists as type {existing}",
+                                "field type conflict: input field \"{name}\" on measurement \"{}\" is type {incoming}, already exists as type {existing}",
                                 table.measurement
                             )
                         },
@@ -247,38 +252,39 @@ impl GroupTypes<'_> {
         widened
     }
 
-    /// The type of a field in the shard group of a time. If the field is new there, that is `own`, or float for a field
+    /// The type of a field in the shard group of a time. If the field is new there, that is `incoming`, or float for a field
     /// whose integers are widened.
-    fn type_at(&mut self, name: &str, time: i64, own: FieldType) -> FieldType {
+    fn type_at(&mut self, name: &str, time: i64, incoming: FieldType) -> FieldType {
         if let Some(declared) = self.inner.declared_type(name) {
             return declared;
         }
-        if let Some((field, (first, last), found)) = &self.latest
+        if let Some((field, (first, last), field_type)) = &self.last_lookup
             && field == name
             && (*first..=*last).contains(&time)
         {
-            return *found;
+            return *field_type;
         }
         let group = shard_group(time, self.rules.shard_duration_ns);
         let key = (name.to_string(), group.0);
-        if let Some(known) = self.known.get(&key) {
-            self.latest = Some((key.0, group, *known));
-            return *known;
+        if let Some(cached) = self.cache.get(&key) {
+            self.last_lookup = Some((key.0, group, *cached));
+            return *cached;
         }
-        let columns = self.inner.columns_of(name).iter();
-        let there = columns.filter(|id| {
+        let columns = self.inner.field_columns(name).iter();
+        let present = columns.filter(|id| {
             // A column without values in any source has its first points on their way, or all of them were deleted. Its
             // type applies everywhere.
-            self.inner.has_values(**id, group) || !self.inner.has_values(**id, ALWAYS)
+            self.inner.has_values(**id, group) || !self.inner.has_values(**id, ALL_TIME)
         });
-        let types = there.map(|id| self.inner.columns[*id as usize].field_type);
-        let new = match self.floats.contains(name) && is_widening(own, FieldType::Float) {
-            true => FieldType::Float,
-            false => own,
-        };
-        let found = types.min().unwrap_or(new);
-        self.known.insert(key, found);
-        found
+        let types = present.map(|id| self.inner.columns[*id as usize].field_type);
+        let default_type =
+            match self.floats.contains(name) && is_widening(incoming, FieldType::Float) {
+                true => FieldType::Float,
+                false => incoming,
+            };
+        let field_type = types.min().unwrap_or(default_type);
+        self.cache.insert(key, field_type);
+        field_type
     }
 }
 
@@ -291,7 +297,7 @@ pub fn retain(table: &mut PointTable, keep: &[bool]) {
         let mut keep = keep.iter();
         values.retain(|_| keep.next() == Some(&true));
     }
-    filter(&mut table.series_of_row, keep);
+    filter(&mut table.series_indexes, keep);
     filter(&mut table.times, keep);
     for field in &mut table.fields {
         match &mut field.values {
@@ -329,22 +335,22 @@ fn filtered(strings: &Strings, keep: &[bool]) -> Strings {
 }
 
 /// Removes series without a row from a table of points.
-pub fn retain_series_of_rows(table: &mut PointTable) {
-    let mut places: Vec<Option<u32>> = vec![None; table.series.len()];
-    for series in &table.series_of_row {
-        places[*series as usize] = Some(0);
+pub fn remove_unused_series(table: &mut PointTable) {
+    let mut new_indices: Vec<Option<u32>> = vec![None; table.series.len()];
+    for series in &table.series_indexes {
+        new_indices[*series as usize] = Some(0);
     }
-    if places.iter().all(Option::is_some) {
+    if new_indices.iter().all(Option::is_some) {
         return;
     }
-    for (place, used) in places.iter_mut().flatten().zip(0..) {
-        *place = used;
+    for (slot, index) in new_indices.iter_mut().flatten().zip(0..) {
+        *slot = index;
     }
-    let mut kept = places.iter();
+    let mut slots = new_indices.iter();
     table
         .series
-        .retain(|_| kept.next().is_some_and(Option::is_some));
-    for series in &mut table.series_of_row {
-        *series = places[*series as usize].unwrap_or_default();
+        .retain(|_| slots.next().is_some_and(Option::is_some));
+    for series in &mut table.series_indexes {
+        *series = new_indices[*series as usize].unwrap_or_default();
     }
 }

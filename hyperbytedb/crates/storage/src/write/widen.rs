@@ -9,7 +9,7 @@ pub(super) fn widen(table: &mut PointTable, name: &str, rows: &[usize]) {
     let is_float =
         |field: &FieldColumn| field.name == name && matches!(field.values, Values::Float(_));
     let mut floats = match table.fields.iter().position(is_float) {
-        Some(at) => table.fields.remove(at),
+        Some(index) => table.fields.remove(index),
         None => FieldColumn {
             name: name.to_string(),
             values: Values::Float(vec![0.0; count]),
@@ -17,17 +17,17 @@ pub(super) fn widen(table: &mut PointTable, name: &str, rows: &[usize]) {
         },
     };
     if let Values::Float(values) = &mut floats.values {
-        let there = floats.present.get_or_insert_with(|| vec![true; count]);
+        let float_present = floats.present.get_or_insert_with(|| vec![true; count]);
         for field in table.fields.iter_mut().filter(|field| field.name == name) {
             let float_at: &dyn Fn(usize) -> f64 = match &field.values {
-                Values::Integer(own) => &|row| own[row] as f64,
-                Values::Unsigned(own) => &|row| own[row] as f64,
+                Values::Integer(integers) => &|row| integers[row] as f64,
+                Values::Unsigned(integers) => &|row| integers[row] as f64,
                 _ => continue,
             };
-            let own = field.present.get_or_insert_with(|| vec![true; count]);
+            let integer_present = field.present.get_or_insert_with(|| vec![true; count]);
             for row in rows {
-                if std::mem::take(&mut own[*row]) && !there[*row] {
-                    (values[*row], there[*row]) = (float_at(*row), true);
+                if std::mem::take(&mut integer_present[*row]) && !float_present[*row] {
+                    (values[*row], float_present[*row]) = (float_at(*row), true);
                 }
             }
         }
@@ -63,23 +63,23 @@ mod tests {
     }
 
     #[test]
-    fn integers_become_floats_in_the_given_rows() {
+    fn widen_converts_integers_in_given_rows() {
         let integers = || field(Values::Integer(vec![1, -2, 3]), None);
         let all = widened(vec![integers()], &[0, 1, 2]);
         let floats = Values::Float(vec![1.0, -2.0, 3.0]);
         assert_eq!(all, [field(floats, Some(vec![true; 3]))]);
-        let some = widened(vec![integers()], &[1]);
+        let partial = widened(vec![integers()], &[1]);
         let floats = Values::Float(vec![0.0, -2.0, 0.0]);
         let expected = [
             field(integers().values, Some(vec![true, false, true])),
             field(floats, Some(vec![false, true, false])),
         ];
-        assert_eq!(some, expected);
+        assert_eq!(partial, expected);
     }
 
     #[test]
-    fn floats_of_the_same_field_stay() {
-        let given = vec![
+    fn widen_keeps_existing_floats() {
+        let fields = vec![
             field(
                 Values::Unsigned(vec![7, 8, 0]),
                 Some(vec![true, true, false]),
@@ -91,7 +91,7 @@ mod tests {
         ];
         let floats = Values::Float(vec![7.0, 0.5, 1.5]);
         assert_eq!(
-            widened(given, &[0, 1]),
+            widened(fields, &[0, 1]),
             [field(floats, Some(vec![true; 3]))]
         );
     }

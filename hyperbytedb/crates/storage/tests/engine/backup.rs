@@ -4,14 +4,17 @@ use std::fs;
 use std::path::Path;
 
 use storage::backup::{Manifest, recover, restore, verify_copy};
-use storage::{Engine, EngineConfig, Origin, PolicyChange, StorageError, TableName, WriteRequest};
-
-use crate::changes::Changes;
-use crate::common::{
-    Value, batch, block_on, delete, float, of_host, open, seen, seen_of, table, write,
+use storage::{
+    Engine, EngineConfig, PolicyChange, StorageError, TableName, WriteOrigin, WriteRequest,
 };
 
-fn filled(directory: &Path) -> Engine {
+use crate::change_helpers::ApplyChanges;
+use crate::common::{
+    Value, batch, block_on, delete, float, host_predicate, open, table, visible_values,
+    visible_values_in, write,
+};
+
+fn populated_engine(directory: &Path) -> Engine {
     let engine = open(directory, |_| {});
     let points: Vec<(String, i64)> = (0..200).map(|row| (format!("h{}", row % 7), row)).collect();
     for (host, time) in &points {
@@ -25,7 +28,7 @@ fn filled(directory: &Path) -> Engine {
         }
     }
     write(&engine, batch("a/b", &[("", 1, &[("v", Value::Int(7))])]));
-    delete(&engine, "m", &of_host("h3"), (0, 100)).unwrap();
+    delete(&engine, "m", &host_predicate("h3"), (0, 100)).unwrap();
     engine.create_user("u", "hash".into(), true).unwrap();
     let policy = PolicyChange {
         duration_ns: Some(86_400_000_000_000 * 9999),
@@ -38,19 +41,19 @@ fn filled(directory: &Path) -> Engine {
 /// Copies the files of a backup into the data directory of a new engine.
 fn copy(backup: &storage::backup::Backup, to: &Path) {
     for file in backup.manifest.files() {
-        let place = to.join("data").join(&file.path);
-        fs::create_dir_all(place.parent().unwrap()).unwrap();
-        fs::copy(backup.path(&file.path).unwrap().unwrap(), place).unwrap();
+        let target = to.join("data").join(&file.path);
+        fs::create_dir_all(target.parent().unwrap()).unwrap();
+        fs::copy(backup.fetch_file(&file.path).unwrap().unwrap(), target).unwrap();
         assert_eq!(verify_copy(&to.join("data"), file).unwrap(), None);
     }
 }
 
 #[test]
-fn an_engine_made_of_a_backup_holds_what_there_was_then() {
+fn restored_engine_has_data_as_of_backup() {
     let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let engine = filled(directories[0].path());
+    let engine = populated_engine(directories[0].path());
     let backup = engine.backup(None).unwrap();
-    let expected = (seen(&engine, "m"), seen(&engine, "a/b"));
+    let expected = (visible_values(&engine, "m"), visible_values(&engine, "a/b"));
     write(&engine, batch("m", &[("late", 1, &[("v", float(1.0))])]));
     // The files of the backup survive a compaction.
     engine.compact(None).unwrap();
@@ -63,10 +66,16 @@ fn an_engine_made_of_a_backup_holds_what_there_was_then() {
     restore(&config, &manifest).unwrap();
     assert!(matches!(
         restore(&config, &manifest),
-        Err(StorageError::Occupied { .. })
+        Err(StorageError::DirectoryNotEmpty { .. })
     ));
     let restored = Engine::open(config).unwrap();
-    assert_eq!((seen(&restored, "m"), seen(&restored, "a/b")), expected);
+    assert_eq!(
+        (
+            visible_values(&restored, "m"),
+            visible_values(&restored, "a/b")
+        ),
+        expected
+    );
     restored.with_schema(|schema| {
         assert!(schema.user("u").unwrap().admin);
         assert_eq!(schema.database("db").unwrap().policies.len(), 2);
@@ -76,18 +85,18 @@ fn an_engine_made_of_a_backup_holds_what_there_was_then() {
     write(&restored, batch("m", &[("h3", 50, &[("v", float(9.0))])]));
     restored.flush().unwrap();
     restored.compact(None).unwrap();
-    assert_eq!(seen(&restored, "m").len(), expected.0.len() + 1);
+    assert_eq!(visible_values(&restored, "m").len(), expected.0.len() + 1);
     drop(backup);
     assert!(engine.backup(Some("none")).is_err());
 }
 
 #[test]
-fn files_alone_make_a_catalog() {
+fn catalog_is_recovered_from_data_files() {
     let directory = tempfile::tempdir().unwrap();
-    let engine = filled(directory.path());
+    let engine = populated_engine(directory.path());
     engine.flush().unwrap();
     engine.compact(None).unwrap();
-    let expected = (seen(&engine, "m"), seen(&engine, "a/b"));
+    let expected = (visible_values(&engine, "m"), visible_values(&engine, "a/b"));
     drop(engine);
     for lost in ["meta", "wal"] {
         fs::remove_dir_all(directory.path().join(lost)).unwrap();
@@ -101,13 +110,16 @@ fn files_alone_make_a_catalog() {
     let recovered = recover(&config).unwrap();
     assert_eq!(recovered.unreadable.len(), 1, "{recovered:?}");
     let engine = Engine::open(config).unwrap();
-    assert_eq!((seen(&engine, "m"), seen(&engine, "a/b")), expected);
+    assert_eq!(
+        (visible_values(&engine, "m"), visible_values(&engine, "a/b")),
+        expected
+    );
     // New files do not reuse existing names.
     for time in 1_000..1_010 {
         write(&engine, batch("m", &[("h1", time, &[("v", float(9.0))])]));
         engine.flush().unwrap();
     }
-    let points = seen(&engine, "m");
+    let points = visible_values(&engine, "m");
     assert_eq!(points.len(), expected.0.len() + 10);
     assert!(
         expected
@@ -118,16 +130,16 @@ fn files_alone_make_a_catalog() {
 }
 
 #[test]
-fn a_database_that_is_in_the_log_alone_outlives_the_catalog() {
+fn database_only_in_wal_survives_catalog_loss() {
     let directory = tempfile::tempdir().unwrap();
-    let engine = filled(directory.path());
+    let engine = populated_engine(directory.path());
     engine.flush().unwrap();
     engine.create_database("young", None).unwrap();
     let written = engine.write(WriteRequest {
         database: "young".into(),
         policy: None,
         batch: batch("m", &[("a", 1, &[("v", float(1.0))])]),
-        origin: Origin::Local,
+        origin: WriteOrigin::Local,
         returns_stored: false,
         options: Default::default(),
     });
@@ -137,20 +149,26 @@ fn a_database_that_is_in_the_log_alone_outlives_the_catalog() {
     let config = EngineConfig::in_directory(directory.path());
     recover(&config).unwrap();
     let engine = Engine::open(config).unwrap();
-    let young = TableName {
+    let young_table = TableName {
         database: "young".into(),
         ..table("m")
     };
-    assert_eq!(seen_of(&engine, &young, (i64::MIN, i64::MAX)).len(), 1);
+    assert_eq!(
+        visible_values_in(&engine, &young_table, (i64::MIN, i64::MAX)).len(),
+        1
+    );
 }
 
 #[test]
-fn a_path_of_a_manifest_stays_within_its_directory() {
+fn manifest_rejects_paths_outside_its_directory() {
     let directory = tempfile::tempdir().unwrap();
-    let mut manifest = filled(directory.path()).backup(None).unwrap().manifest;
-    manifest.check().unwrap();
+    let mut manifest = populated_engine(directory.path())
+        .backup(None)
+        .unwrap()
+        .manifest;
+    manifest.validate().unwrap();
     for path in ["/etc/x", "../x", "a/../../x", "./x"] {
         manifest.tables[0].files[0].path = path.into();
-        assert!(manifest.check().is_err(), "{path}");
+        assert!(manifest.validate().is_err(), "{path}");
     }
 }

@@ -6,34 +6,34 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::changes::{Changes, Delete};
+use crate::change_helpers::{ApplyChanges, DeleteRequest};
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use arrow_schema::DataType;
 use points::{Batch, FieldColumn, Table, TagSet, Values};
 use storage::{
-    Engine, EngineConfig, Environment, MeasurementScope, MonotonicClock, Origin, Result,
-    SeriesPredicate, TableName, WallClock, WriteReport, WriteRequest,
+    Engine, EngineConfig, Environment, MeasurementScope, MonotonicClock, Result, SeriesPredicate,
+    TableName, WallClock, WriteOrigin, WriteReport, WriteRequest,
 };
 
 /// Waits until a condition holds.
-pub fn until(what: &str, is_so: impl Fn() -> bool) {
+pub fn wait_until(description: &str, condition: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(30);
-    while !is_so() {
-        assert!(Instant::now() < deadline, "not within 30 s: {what}");
+    while !condition() {
+        assert!(Instant::now() < deadline, "not within 30 s: {description}");
         std::thread::yield_now();
     }
 }
 
 /// All files below a directory.
-pub fn files_below(directory: &Path) -> BTreeSet<PathBuf> {
+pub fn list_files_recursively(directory: &Path) -> BTreeSet<PathBuf> {
     let mut files = BTreeSet::new();
     // Empty directories may be removed meanwhile.
     for entry in std::fs::read_dir(directory).into_iter().flatten() {
         let path = entry.unwrap().path();
         match path.is_dir() {
-            true => files.extend(files_below(&path)),
+            true => files.extend(list_files_recursively(&path)),
             false => {
                 files.insert(path);
             }
@@ -43,57 +43,57 @@ pub fn files_below(directory: &Path) -> BTreeSet<PathBuf> {
 }
 
 /// Copies files with their directories.
-pub fn copy(from: &Path, to: &Path) {
-    for file in files_below(from) {
-        let place = to.join(file.strip_prefix(from).unwrap());
-        std::fs::create_dir_all(place.parent().unwrap()).unwrap();
-        std::fs::copy(file, place).unwrap();
+pub fn copy_tree(from: &Path, to: &Path) {
+    for file in list_files_recursively(from) {
+        let target = to.join(file.strip_prefix(from).unwrap());
+        std::fs::create_dir_all(target.parent().unwrap()).unwrap();
+        std::fs::copy(file, target).unwrap();
     }
 }
 
 /// A wall clock that the test sets.
-pub struct HandClock(pub AtomicI64);
+pub struct ManualWallClock(pub AtomicI64);
 
-impl WallClock for HandClock {
+impl WallClock for ManualWallClock {
     fn now_ns(&self) -> i64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-pub fn hand_clock(now_ns: i64) -> Arc<HandClock> {
-    Arc::new(HandClock(AtomicI64::new(now_ns)))
+pub fn manual_clock(now_ns: i64) -> Arc<ManualWallClock> {
+    Arc::new(ManualWallClock(AtomicI64::new(now_ns)))
 }
 
 /// A monotonic clock that the test advances.
-pub struct HandTicks(parking_lot::Mutex<Instant>);
+pub struct ManualMonotonicClock(parking_lot::Mutex<Instant>);
 
-impl HandTicks {
+impl ManualMonotonicClock {
     pub fn new() -> Arc<Self> {
         Arc::new(Self(parking_lot::Mutex::new(Instant::now())))
     }
 
-    pub fn pass(&self, time: Duration) {
-        *self.0.lock() += time;
+    pub fn advance(&self, duration: Duration) {
+        *self.0.lock() += duration;
     }
 }
 
-impl MonotonicClock for HandTicks {
+impl MonotonicClock for ManualMonotonicClock {
     fn now(&self) -> Instant {
         *self.0.lock()
     }
 }
 
 /// Both clocks of an engine, advanced together by the test.
-pub struct Clocks {
-    wall: Arc<HandClock>,
-    ticks: Arc<HandTicks>,
+pub struct ManualClocks {
+    wall: Arc<ManualWallClock>,
+    monotonic: Arc<ManualMonotonicClock>,
 }
 
-impl Clocks {
+impl ManualClocks {
     pub fn new(now_ns: i64) -> Self {
         Self {
-            wall: hand_clock(now_ns),
-            ticks: HandTicks::new(),
+            wall: manual_clock(now_ns),
+            monotonic: ManualMonotonicClock::new(),
         }
     }
 
@@ -101,28 +101,28 @@ impl Clocks {
         self.wall.0.load(Ordering::Relaxed)
     }
 
-    pub fn pass(&self, ns: i64) {
+    pub fn advance(&self, ns: i64) {
         self.wall.0.fetch_add(ns, Ordering::Relaxed);
-        self.ticks.pass(Duration::from_nanos(ns as u64));
+        self.monotonic.advance(Duration::from_nanos(ns as u64));
     }
 
     pub fn environment(&self) -> Environment {
         Environment {
             clock: self.wall.clone(),
-            monotonic: self.ticks.clone() as Arc<dyn MonotonicClock>,
+            monotonic: self.monotonic.clone() as Arc<dyn MonotonicClock>,
             ..Environment::default()
         }
     }
 }
 
 /// Opens an engine below a directory, with the database `db`.
-pub fn open(directory: &Path, change: impl FnOnce(&mut EngineConfig)) -> Engine {
+pub fn open(directory: &Path, configure: impl FnOnce(&mut EngineConfig)) -> Engine {
     let mut config = EngineConfig::in_directory(directory);
     // Small enough that even flushes of few rows take several steps.
     config.flush_rows = 3;
-    change(&mut config);
+    configure(&mut config);
     let environment = Environment {
-        clock: hand_clock(1_700_000_000_000_000_000),
+        clock: manual_clock(1_700_000_000_000_000_000),
         ..Environment::default()
     };
     let engine = Engine::open_with(config, environment).unwrap();
@@ -164,7 +164,7 @@ pub fn batch(measurement: &str, points: &[Point<'_>]) -> Batch {
         tables.push(Table {
             measurement: measurement.into(),
             series: vec![tags],
-            series_of_row: vec![0],
+            series_indexes: vec![0],
             times: vec![*time],
             fields: fields
                 .iter()
@@ -197,7 +197,7 @@ pub fn delete(
     series: &SeriesPredicate,
     time: (i64, i64),
 ) -> Result<()> {
-    engine.delete(&Delete {
+    engine.delete(&DeleteRequest {
         database: "db",
         policy: None,
         measurements: &MeasurementScope::One(measurement.into()),
@@ -207,7 +207,7 @@ pub fn delete(
 }
 
 /// Matches the series of a host.
-pub fn of_host(host: &str) -> SeriesPredicate {
+pub fn host_predicate(host: &str) -> SeriesPredicate {
     SeriesPredicate::Equal("host".into(), host.into())
 }
 
@@ -218,12 +218,14 @@ pub fn block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 /// The number of cases of a property test.
-pub fn cases(default: u32) -> u32 {
-    let given = std::env::var("PROPTEST_CASES").ok();
-    given.and_then(|text| text.parse().ok()).unwrap_or(default)
+pub fn proptest_cases(default: u32) -> u32 {
+    let configured = std::env::var("PROPTEST_CASES").ok();
+    configured
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(default)
 }
 
-pub fn write_from(engine: &Engine, batch: Batch, origin: Origin) -> Result<WriteReport> {
+pub fn write_from(engine: &Engine, batch: Batch, origin: WriteOrigin) -> Result<WriteReport> {
     block_on(engine.write(WriteRequest {
         database: "db".into(),
         policy: None,
@@ -235,25 +237,30 @@ pub fn write_from(engine: &Engine, batch: Batch, origin: Origin) -> Result<Write
 }
 
 pub fn write(engine: &Engine, batch: Batch) -> WriteReport {
-    write_from(engine, batch, Origin::Local).unwrap()
+    write_from(engine, batch, WriteOrigin::Local).unwrap()
 }
 
 /// All values of a measurement that a reader sees: (host, time, field) → value.
-pub type Seen = BTreeMap<(String, i64, String), Value>;
+pub type VisibleValues = BTreeMap<(String, i64, String), Value>;
 
-pub fn seen(engine: &Engine, measurement: &str) -> Seen {
-    seen_between(engine, measurement, i64::MIN, i64::MAX)
+pub fn visible_values(engine: &Engine, measurement: &str) -> VisibleValues {
+    visible_values_between(engine, measurement, i64::MIN, i64::MAX)
 }
 
-pub fn seen_between(engine: &Engine, measurement: &str, from: i64, to: i64) -> Seen {
-    seen_of(engine, &table(measurement), (from, to))
+pub fn visible_values_between(
+    engine: &Engine,
+    measurement: &str,
+    from: i64,
+    to: i64,
+) -> VisibleValues {
+    visible_values_in(engine, &table(measurement), (from, to))
 }
 
 /// All values of a measurement that a reader sees in one policy and a range of time.
-pub fn seen_of(engine: &Engine, name: &TableName, time: (i64, i64)) -> Seen {
-    let mut seen = Seen::new();
+pub fn visible_values_in(engine: &Engine, name: &TableName, time: (i64, i64)) -> VisibleValues {
+    let mut visible = VisibleValues::new();
     let Some(mut view) = engine.read_view(name, time).unwrap() else {
-        return seen;
+        return visible;
     };
     let columns: Vec<u32> = (0..view.columns.len() as u32).collect();
     let is_merged = |time: i64| {
@@ -261,74 +268,78 @@ pub fn seen_of(engine: &Engine, name: &TableName, time: (i64, i64)) -> Seen {
         windows.any(|(from, to)| *from <= time && time <= *to)
     };
     // Inside of the windows only the merged rows count, outside of them the sources as they are.
-    for rows in view.merged(&columns) {
-        collect(&view, &rows.unwrap(), is_merged, &mut seen);
+    for rows in view.merged_rows(&columns) {
+        collect(&view, &rows.unwrap(), is_merged, &mut visible);
     }
     for file in &view.files {
         let rows = view.read_file(file, &columns).unwrap();
-        collect(&view, &rows, |time| !is_merged(time), &mut seen);
+        collect(&view, &rows, |time| !is_merged(time), &mut visible);
     }
     for run in &view.runs {
-        collect(&view, &run.rows, |time| !is_merged(time), &mut seen);
+        collect(&view, &run.rows, |time| !is_merged(time), &mut visible);
     }
     for rows_max in [4, 16, 1_000] {
-        assert_eq!(seen_in_parts(&view, &columns, rows_max), seen);
+        assert_eq!(visible_values_by_parts(&view, &columns, rows_max), visible);
     }
     view.examine_overlaps(|_| Result::Ok(())).unwrap();
-    view.skip_known_overlaps();
-    assert_eq!(seen_in_parts(&view, &columns, 16), seen);
-    seen
+    view.skip_duplicate_free_overlaps();
+    assert_eq!(visible_values_by_parts(&view, &columns, 16), visible);
+    visible
 }
 
 /// The same values, but reads overlapping files only once each.
-fn seen_in_parts(view: &storage::ReadView, columns: &[u32], rows_max: u64) -> Seen {
-    let mut seen = Seen::new();
+fn visible_values_by_parts(
+    view: &storage::ReadView,
+    columns: &[u32],
+    rows_max: u64,
+) -> VisibleValues {
+    let mut visible = VisibleValues::new();
     let plan = view.read_plan(rows_max).unwrap();
     for part in &plan.parts {
         for rows in view.read_merge_part(part, columns).unwrap() {
-            collect(view, &rows, |_| true, &mut seen);
+            collect(view, &rows, |_| true, &mut visible);
         }
     }
     for file in &plan.files {
         for part in view.file_parts(file, rows_max).unwrap() {
             let rows = view.read_part(&part, columns).unwrap();
             let is_merged = |time| view.is_merged(time, time);
-            collect(view, &rows, |time| !is_merged(time), &mut seen);
+            collect(view, &rows, |time| !is_merged(time), &mut visible);
         }
     }
     for run in &view.runs {
         for part in view.run_parts(run, rows_max) {
-            collect(view, &part.read(columns), |_| true, &mut seen);
+            collect(view, &part.read(columns), |_| true, &mut visible);
         }
     }
-    for slice in view.slices_of(&plan.windows) {
+    for slice in view.split_windows(&plan.windows) {
         let rows = view.merge_slice(slice, columns).unwrap();
-        collect(view, &rows, |_| true, &mut seen);
+        collect(view, &rows, |_| true, &mut visible);
     }
-    seen
+    visible
 }
 
 /// The host of a series, and other tags if there are any.
-pub fn host_of(tags: &TagSet) -> String {
-    let texts = tags.0.iter().map(|(key, value)| match key.as_str() {
+pub fn series_label(tags: &TagSet) -> String {
+    let labels = tags.0.iter().map(|(key, value)| match key.as_str() {
         "host" => value.clone(),
         key => format!("{key}={value}"),
     });
-    texts.collect::<Vec<_>>().join(",")
+    labels.collect::<Vec<_>>().join(",")
 }
 
 fn collect(
     view: &storage::ReadView,
     rows: &storage::Rows,
-    is_meant: impl Fn(i64) -> bool,
-    seen: &mut Seen,
+    includes_time: impl Fn(i64) -> bool,
+    visible: &mut VisibleValues,
 ) {
     for row in 0..rows.len() {
         let time = rows.times[row];
-        if time < view.time.0 || time > view.time.1 || !is_meant(time) {
+        if time < view.time.0 || time > view.time.1 || !includes_time(time) {
             continue;
         }
-        let host = host_of(&view.table.with_series(|all| all.tags(rows.series[row])));
+        let host = series_label(&view.table.with_series(|index| index.tags(rows.series[row])));
         for column in &rows.columns {
             if column.values.is_null(row) {
                 continue;
@@ -349,8 +360,8 @@ fn collect(
             };
             let definition = &view.columns[column.id as usize];
             let field = format!("{}:{}", definition.name, definition.field_type);
-            let twice = seen.insert((host.clone(), time, field), value);
-            assert!(twice.is_none(), "a point is seen twice at {time}");
+            let previous = visible.insert((host.clone(), time, field), value);
+            assert!(previous.is_none(), "a point is seen twice at {time}");
         }
     }
 }

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use crate::changes::Changes;
+use crate::change_helpers::ApplyChanges;
 use crate::common::{
-    Clocks, Value, batch, block_on, delete, files_below, hand_clock, seen, seen_of, table, until,
-    write_from,
+    ManualClocks, Value, batch, block_on, delete, list_files_recursively, manual_clock, table,
+    visible_values, visible_values_in, wait_until, write_from,
 };
 use points::{Batch, TagSet, Values};
 use storage::faults::FaultInjector;
 use storage::{
-    Engine, EngineConfig, Environment, Origin, PolicyChange, Result, SeriesPredicate, TableName,
-    WriteRequest,
+    Engine, EngineConfig, Environment, PolicyChange, Result, SeriesPredicate, TableName,
+    WriteOrigin, WriteRequest,
 };
 
 /// Allows a number of effects, and none after that.
@@ -37,7 +37,7 @@ fn open(directory: &Path, effects: i64) -> (Result<Engine>, Arc<StopAfter>) {
     config.flush_age = Duration::from_secs(3600);
     let effects = Arc::new(StopAfter(AtomicI64::new(effects)));
     let environment = Environment {
-        clock: hand_clock(1_700_000_000_000_000_000),
+        clock: manual_clock(1_700_000_000_000_000_000),
         faults: effects.clone(),
         ..Environment::default()
     };
@@ -45,7 +45,7 @@ fn open(directory: &Path, effects: i64) -> (Result<Engine>, Arc<StopAfter>) {
 }
 
 /// The points of a measurement by time. Every write has two points, so that a partial write would show.
-pub struct Expected {
+pub struct ExpectedPoints {
     measurement: &'static str,
     acknowledged: BTreeSet<i64>,
     attempted: BTreeSet<i64>,
@@ -57,8 +57,8 @@ pub struct Expected {
 const HOUR: i64 = 3_600_000_000_000;
 const DAY: i64 = 24 * HOUR;
 
-impl Expected {
-    pub fn of(measurement: &'static str) -> Self {
+impl ExpectedPoints {
+    pub fn new(measurement: &'static str) -> Self {
         Self {
             measurement,
             acknowledged: BTreeSet::new(),
@@ -69,50 +69,55 @@ impl Expected {
     }
 
     fn drop_measurement(&mut self, engine: &Engine) {
-        let gone = match engine.drop_measurement("db", self.measurement) {
+        let deleted = match engine.drop_measurement("db", self.measurement) {
             Ok(_) => &mut self.deleted,
             Err(_) => &mut self.maybe_deleted,
         };
-        gone.extend(&self.attempted);
+        deleted.extend(&self.attempted);
     }
 
-    pub fn write(&mut self, engine: &Engine, at: i64) {
-        let points = [at, at + DAY];
+    pub fn write(&mut self, engine: &Engine, time: i64) {
+        let points = [time, time + DAY];
         self.attempted.extend(points);
-        let fields = [("v", Value::Int(at))];
+        let fields = [("v", Value::Int(time))];
         let batch = batch(
             self.measurement,
             &[("a", points[0], &fields), ("a", points[1], &fields)],
         );
-        if write_from(engine, batch, Origin::Local).is_ok() {
+        if write_from(engine, batch, WriteOrigin::Local).is_ok() {
             self.acknowledged.extend(points);
         }
     }
 
-    fn delete(&mut self, engine: &Engine, at: i64) {
-        match delete(engine, self.measurement, &SeriesPredicate::All, (at, at)) {
-            Ok(()) => self.deleted.insert(at),
-            Err(_) => self.maybe_deleted.insert(at),
+    fn delete(&mut self, engine: &Engine, time: i64) {
+        match delete(
+            engine,
+            self.measurement,
+            &SeriesPredicate::All,
+            (time, time),
+        ) {
+            Ok(()) => self.deleted.insert(time),
+            Err(_) => self.maybe_deleted.insert(time),
         };
     }
 
-    pub fn check(&self, engine: &Engine, after: i64) {
-        let there: BTreeSet<i64> = seen(engine, self.measurement)
+    pub fn check(&self, engine: &Engine, effect_count: i64) {
+        let visible: BTreeSet<i64> = visible_values(engine, self.measurement)
             .into_keys()
             .map(|(_, time, _)| time)
             .collect();
         for time in &self.acknowledged {
-            let gone = self.deleted.contains(time) || self.maybe_deleted.contains(time);
+            let may_be_deleted = self.deleted.contains(time) || self.maybe_deleted.contains(time);
             assert!(
-                there.contains(time) || gone,
-                "{time} is lost after {after} effects"
+                visible.contains(time) || may_be_deleted,
+                "{time} is lost after {effect_count} effects"
             );
         }
-        for time in &there {
+        for time in &visible {
             assert!(self.attempted.contains(time), "{time} came from nowhere");
             assert!(
                 !self.deleted.contains(time),
-                "{time} came back after {after} effects"
+                "{time} came back after {effect_count} effects"
             );
         }
         for time in self.attempted.iter().filter(|time| **time < DAY) {
@@ -120,8 +125,8 @@ impl Expected {
             let touched = |time| self.deleted.contains(time) || self.maybe_deleted.contains(time);
             if !touched(time) && !touched(&pair) {
                 assert_eq!(
-                    there.contains(time),
-                    there.contains(&pair),
+                    visible.contains(time),
+                    visible.contains(&pair),
                     "half of a write"
                 );
             }
@@ -131,78 +136,81 @@ impl Expected {
 
 /// Writes, deletes, drops and flushes until effects fail. `expected` holds two measurements; the second is
 /// dropped, which removes its files.
-pub fn scenario(engine: &Engine, expected: &mut [Expected; 2]) {
+pub fn run_scenario(engine: &Engine, expected: &mut [ExpectedPoints; 2]) {
     if engine.create_database("db", None).is_err() {
         return;
     }
-    let [kept, dropped] = expected;
-    kept.write(engine, 1);
-    kept.write(engine, 2);
+    let [retained, dropped] = expected;
+    retained.write(engine, 1);
+    retained.write(engine, 2);
     dropped.write(engine, 1);
-    let _stopped = engine.flush();
-    kept.write(engine, 3);
-    kept.delete(engine, 2);
+    let _result = engine.flush();
+    retained.write(engine, 3);
+    retained.delete(engine, 2);
     dropped.write(engine, 2);
     dropped.drop_measurement(engine);
     dropped.write(engine, 3);
-    let _stopped = engine.flush();
-    kept.write(engine, 4);
-    kept.delete(engine, 4);
-    kept.write(engine, 5);
-    let _stopped = engine.flush();
-    let _stopped = engine.compact(None);
-    kept.write(engine, 6);
-    kept.delete(engine, 5);
-    let _stopped = engine.flush();
-    let _stopped = engine.compact(None);
+    let _result = engine.flush();
+    retained.write(engine, 4);
+    retained.delete(engine, 4);
+    retained.write(engine, 5);
+    let _result = engine.flush();
+    let _result = engine.compact(None);
+    retained.write(engine, 6);
+    retained.delete(engine, 5);
+    let _result = engine.flush();
+    let _result = engine.compact(None);
 }
 
-pub fn both() -> [Expected; 2] {
-    ["m", "d"].map(Expected::of)
+pub fn empty_expectations() -> [ExpectedPoints; 2] {
+    ["m", "d"].map(ExpectedPoints::new)
 }
 
-pub fn check(expected: &[Expected; 2], engine: &Engine, after: i64) {
-    for one in expected {
-        one.check(engine, after);
+pub fn check(expected: &[ExpectedPoints; 2], engine: &Engine, effect_count: i64) {
+    for points in expected {
+        points.check(engine, effect_count);
     }
 }
 
 #[test]
-fn a_crash_before_any_effect_loses_nothing_acknowledged() {
-    let mut after = 0;
+fn crash_at_any_effect_loses_no_acknowledged_write() {
+    let mut effect_count = 0;
     loop {
         let directory = tempfile::tempdir().unwrap();
-        let mut expected = both();
-        let (engine, effects) = open(directory.path(), after);
+        let mut expected = empty_expectations();
+        let (engine, effects) = open(directory.path(), effect_count);
         if let Ok(engine) = engine {
-            scenario(&engine, &mut expected);
+            run_scenario(&engine, &mut expected);
             drop(engine);
         }
         let complete = effects.0.load(Ordering::SeqCst) > 0;
         let (engine, _) = open(directory.path(), i64::MAX);
         let engine = engine.unwrap();
         engine.create_database("db", None).unwrap();
-        check(&expected, &engine, after);
+        check(&expected, &engine, effect_count);
         // The engine accepts writes again.
         expected[0].write(&engine, 9);
         engine.flush().unwrap();
-        check(&expected, &engine, after);
+        check(&expected, &engine, effect_count);
         drop(engine);
         let (engine, _) = open(directory.path(), i64::MAX);
         let engine = engine.unwrap();
-        check(&expected, &engine, after);
-        files_are_those_of_the_catalog(&engine, directory.path());
+        check(&expected, &engine, effect_count);
+        check_disk_matches_catalog(&engine, directory.path());
         if complete {
             break;
         }
-        after += 1;
+        effect_count += 1;
     }
-    assert!(after > 20, "the scenario has only {after} effects");
+    assert!(
+        effect_count > 20,
+        "the scenario has only {effect_count} effects"
+    );
 }
 
 /// Checks that the disk has only files that belong to a measurement.
-fn files_are_those_of_the_catalog(engine: &Engine, directory: &Path) {
-    let known = || -> BTreeSet<PathBuf> {
+fn check_disk_matches_catalog(engine: &Engine, directory: &Path) {
+    let catalog_files = || -> BTreeSet<PathBuf> {
         let tables = engine.with_schema(|schema| schema.tables(None));
         let files = tables.iter().flat_map(|table| table.files());
         files
@@ -210,13 +218,17 @@ fn files_are_those_of_the_catalog(engine: &Engine, directory: &Path) {
             .collect()
     };
     // Files whose points are all deleted may be removed meanwhile.
-    until("the disk has the files of the catalog", || {
-        files_below(&directory.join("data")) == known()
+    wait_until("the disk has the files of the catalog", || {
+        list_files_recursively(&directory.join("data")) == catalog_files()
     });
 }
 
 /// Simulates hours in which points of a short policy are written, flushed, compacted and expire.
-fn hours_go_by(engine: &Engine, clocks: &Clocks, written: &mut BTreeSet<i64>) -> Result<()> {
+fn simulate_hours(
+    engine: &Engine,
+    clocks: &ManualClocks,
+    written: &mut BTreeSet<i64>,
+) -> Result<()> {
     engine.create_database("db", None)?;
     let short = PolicyChange {
         duration_ns: Some(HOUR),
@@ -232,13 +244,13 @@ fn hours_go_by(engine: &Engine, clocks: &Clocks, written: &mut BTreeSet<i64>) ->
                 database: "db".into(),
                 policy: Some("short".into()),
                 batch: points,
-                origin: Origin::Local,
+                origin: WriteOrigin::Local,
                 returns_stored: false,
                 options: Default::default(),
             }))?;
             written.insert(now);
             engine.flush()?;
-            clocks.pass(HOUR / 2);
+            clocks.advance(HOUR / 2);
         }
         engine.compact(None)?;
         engine.expire()?;
@@ -247,18 +259,18 @@ fn hours_go_by(engine: &Engine, clocks: &Clocks, written: &mut BTreeSet<i64>) ->
 }
 
 #[test]
-fn a_crash_while_files_are_merged_and_expire_loses_nothing_that_is_kept() {
+fn crash_during_compaction_and_expiry_loses_no_live_points() {
     let short = TableName {
         policy: "short".into(),
         ..table("m")
     };
-    for after in 0.. {
+    for effect_count in 0.. {
         let directory = tempfile::tempdir().unwrap();
-        let clocks = Clocks::new(19_700 * DAY);
+        let clocks = ManualClocks::new(19_700 * DAY);
         let open = |effects| {
             let mut config = EngineConfig::in_directory(directory.path());
             config.flush_age = Duration::from_secs(36_000_000);
-            config.sync = storage::Sync::Off;
+            config.sync = storage::SyncPolicy::Off;
             let environment = Environment {
                 faults: Arc::new(StopAfter(AtomicI64::new(effects))),
                 ..clocks.environment()
@@ -266,26 +278,30 @@ fn a_crash_while_files_are_merged_and_expire_loses_nothing_that_is_kept() {
             Engine::open_with(config, environment)
         };
         let mut written = BTreeSet::new();
-        let lived = open(after).and_then(|engine| hours_go_by(&engine, &clocks, &mut written));
+        let result =
+            open(effect_count).and_then(|engine| simulate_hours(&engine, &clocks, &mut written));
         let engine = open(i64::MAX).unwrap();
         // Without the policy, nothing was written.
         let has_policy = engine.with_schema(|schema| {
             let database = schema.databases.get("db");
-            database.is_some_and(|own| own.policy(Some("short")).is_ok())
+            database.is_some_and(|database| database.policy(Some("short")).is_ok())
         });
         if has_policy {
-            let seen = seen_of(&engine, &short, (i64::MIN, i64::MAX));
-            let seen: BTreeSet<i64> = seen.into_keys().map(|(_, time, _)| time).collect();
-            let kept = written.split_off(&(clocks.now() - HOUR));
+            let visible = visible_values_in(&engine, &short, (i64::MIN, i64::MAX));
+            let visible: BTreeSet<i64> = visible.into_keys().map(|(_, time, _)| time).collect();
+            let retained = written.split_off(&(clocks.now() - HOUR));
             assert!(
-                kept.is_subset(&seen),
-                "{kept:?} after {after} effects: {seen:?}"
+                retained.is_subset(&visible),
+                "{retained:?} after {effect_count} effects: {visible:?}"
             );
             engine.expire().unwrap();
         }
-        files_are_those_of_the_catalog(&engine, directory.path());
-        if lived.is_ok() {
-            assert!(after > 40, "the scenario has only {after} effects");
+        check_disk_matches_catalog(&engine, directory.path());
+        if result.is_ok() {
+            assert!(
+                effect_count > 40,
+                "the scenario has only {effect_count} effects"
+            );
             break;
         }
     }
@@ -293,9 +309,9 @@ fn a_crash_while_files_are_merged_and_expire_loses_nothing_that_is_kept() {
 
 /// Records the durable effects.
 #[derive(Default)]
-struct Recorded(parking_lot::Mutex<Vec<&'static str>>);
+struct EffectRecorder(parking_lot::Mutex<Vec<&'static str>>);
 
-impl FaultInjector for Recorded {
+impl FaultInjector for EffectRecorder {
     fn before(&self, effect: &'static str) -> io::Result<()> {
         self.0.lock().push(effect);
         Ok(())
@@ -303,14 +319,14 @@ impl FaultInjector for Recorded {
 }
 
 #[test]
-fn the_catalog_names_no_file_before_its_directories_are_synced() {
+fn directories_are_synced_before_catalog_commit() {
     let directory = tempfile::tempdir().unwrap();
     let mut config = EngineConfig::in_directory(directory.path());
     config.flush_age = Duration::from_secs(3600);
-    let recorded = Arc::new(Recorded::default());
+    let recorder = Arc::new(EffectRecorder::default());
     let environment = Environment {
-        clock: hand_clock(1_700_000_000_000_000_000),
-        faults: recorded.clone(),
+        clock: manual_clock(1_700_000_000_000_000_000),
+        faults: recorder.clone(),
         ..Environment::default()
     };
     let engine = Engine::open_with(config, environment).unwrap();
@@ -318,28 +334,28 @@ fn the_catalog_names_no_file_before_its_directories_are_synced() {
     let fields = [("v", Value::Int(1))];
     for measurement in ["m", "n"] {
         let points = [("a", 1, &fields[..]), ("a", 1 + DAY, &fields[..])];
-        write_from(&engine, batch(measurement, &points), Origin::Local).unwrap();
+        write_from(&engine, batch(measurement, &points), WriteOrigin::Local).unwrap();
     }
-    recorded.0.lock().clear();
+    recorder.0.lock().clear();
     engine.flush().unwrap();
-    let effects = recorded.0.lock().clone();
-    let of_file = ["file create", "file sync", "file rename"];
-    let mut wanted = of_file.repeat(4);
+    let effects = recorder.0.lock().clone();
+    let file_effects = ["file create", "file sync", "file rename"];
+    let mut expected = file_effects.repeat(4);
     // Two days of two measurements, the two measurements, the policy, the database and the root.
-    wanted.extend(["directory sync"; 9]);
-    wanted.push("kv write");
-    assert_eq!(effects[..wanted.len()], wanted);
+    expected.extend(["directory sync"; 9]);
+    expected.push("kv write");
+    assert_eq!(effects[..expected.len()], expected);
 }
 
 #[test]
-fn a_write_that_fails_leaves_no_series_behind() {
+fn failed_write_leaves_no_series() {
     let directory = tempfile::tempdir().unwrap();
     let (engine, effects) = open(directory.path(), i64::MAX);
     let engine = engine.unwrap();
     engine.create_database("db", None).unwrap();
     let write = |host| {
         let points = [(host, 1, &[("v", Value::Int(1))][..])];
-        write_from(&engine, batch("m", &points), Origin::Local)
+        write_from(&engine, batch("m", &points), WriteOrigin::Local)
     };
     let hosts = || {
         let table = engine.with_schema(|schema| schema.tables(Some("db")).pop());
@@ -358,53 +374,56 @@ fn a_write_that_fails_leaves_no_series_behind() {
     write("b").unwrap();
     engine.flush().unwrap();
     assert_eq!(hosts(), ["a", "b"]);
-    assert_eq!(seen(&engine, "m").len(), 2);
+    assert_eq!(visible_values(&engine, "m").len(), 2);
 }
 
 /// The catalog receives the series in several parts.
 #[test]
-fn a_crash_while_many_series_become_durable_loses_none() {
+fn crash_while_persisting_many_series_loses_none() {
     const SERIES: i64 = 3_000;
     // A file has three effects and its directories five; the other test covers crashes before these.
-    const OF_FILE: i64 = 3 + 5;
-    let mut after = OF_FILE;
+    const FILE_EFFECTS: i64 = 3 + 5;
+    let mut effect_count = FILE_EFFECTS;
     loop {
         let directory = tempfile::tempdir().unwrap();
         let (engine, effects) = open(directory.path(), i64::MAX);
         let engine = engine.unwrap();
         engine.create_database("db", None).unwrap();
-        write_from(&engine, many_series(SERIES), Origin::Local).unwrap();
-        effects.0.store(after, Ordering::SeqCst);
+        write_from(&engine, many_series(SERIES), WriteOrigin::Local).unwrap();
+        effects.0.store(effect_count, Ordering::SeqCst);
         let flushed = engine.flush().is_ok();
         drop(engine);
         for _ in 0..2 {
             let (engine, _) = open(directory.path(), i64::MAX);
             let engine = engine.unwrap();
             assert_eq!(
-                seen(&engine, "m").len() as i64,
+                visible_values(&engine, "m").len() as i64,
                 SERIES,
-                "after {after} effects"
+                "after {effect_count} effects"
             );
             engine.flush().unwrap();
         }
         if flushed {
             break;
         }
-        after += 1;
+        effect_count += 1;
     }
     // A single part and the WAL would have two effects.
-    assert!(after > OF_FILE + 2, "all in one part: {after} effects");
+    assert!(
+        effect_count > FILE_EFFECTS + 2,
+        "all in one part: {effect_count} effects"
+    );
 }
 
 /// One point for each of `count` series with long names.
 fn many_series(count: i64) -> Batch {
     let name = |n: i64| format!("{n:0400}");
-    let mut one = batch("m", &[("a", 1, &[("v", Value::Int(1))])]);
-    let table = &mut one.tables[0];
+    let mut result = batch("m", &[("a", 1, &[("v", Value::Int(1))])]);
+    let table = &mut result.tables[0];
     let tags = |n| TagSet(vec![("host".into(), name(n))]);
     table.series = (0..count).map(tags).collect();
-    table.series_of_row = (0..count as u32).collect();
+    table.series_indexes = (0..count as u32).collect();
     table.times = vec![1; count as usize];
     table.fields[0].values = Values::Integer((0..count).collect());
-    one
+    result
 }

@@ -4,15 +4,15 @@ use std::time::{Duration, Instant};
 
 use points::Batch;
 
-use crate::changes::Changes;
-use crate::common::{batch, files_below, float, open, table, until, write};
+use crate::change_helpers::ApplyChanges;
+use crate::common::{batch, float, list_files_recursively, open, table, wait_until, write};
 
 const DAY: i64 = 86_400_000_000_000;
 
 /// The drop waits neither for the removal of files nor for their readers.
 #[test]
 #[ignore = "benchmark: creates 10,000 files"]
-fn ten_thousand_files_are_dropped_at_once_and_a_reader_ends_rightly() {
+fn dropping_10000_files_is_fast_and_reader_finishes() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| config.compaction.enabled = false);
     for day in 0..100 {
@@ -25,17 +25,17 @@ fn ten_thousand_files_are_dropped_at_once_and_a_reader_ends_rightly() {
         engine.flush().unwrap();
     }
     let data = directory.path().join("data");
-    let files = files_below(&data).len();
+    let files = list_files_recursively(&data).len();
     assert!(files >= 10_000, "{files} files");
     let view = engine
         .read_view(&table("m7"), (i64::MIN, i64::MAX))
         .unwrap()
         .unwrap();
-    let began = Instant::now();
+    let start = Instant::now();
     engine.drop_database("db").unwrap();
-    let took = began.elapsed();
-    eprintln!("{files} files dropped in {took:?}");
-    assert!(took < Duration::from_millis(100), "{took:?}");
+    let elapsed = start.elapsed();
+    eprintln!("{files} files dropped in {elapsed:?}");
+    assert!(elapsed < Duration::from_millis(100), "{elapsed:?}");
     let rows: usize = view
         .files
         .iter()
@@ -43,5 +43,7 @@ fn ten_thousand_files_are_dropped_at_once_and_a_reader_ends_rightly() {
         .sum();
     assert_eq!(rows, 100);
     drop(view);
-    until("the files are gone", || files_below(&data).is_empty());
+    wait_until("the files are gone", || {
+        list_files_recursively(&data).is_empty()
+    });
 }

@@ -3,11 +3,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::changes::Changes;
-use crate::common::{Value, batch, delete, float, of_host, seen, seen_of, table, write};
+use crate::change_helpers::ApplyChanges;
+use crate::common::{
+    Value, batch, delete, float, host_predicate, table, visible_values, visible_values_in, write,
+};
 use storage::{
-    Change, Engine, EngineConfig, MeasurementRename, NameChange, PolicyChange, SeriesPredicate,
-    StorageError, TableName,
+    Engine, EngineConfig, MeasurementRename, NameChange, PolicyChange, SchemaChange,
+    SeriesPredicate, StorageError, TableName,
 };
 
 fn fixture(format: &str) -> PathBuf {
@@ -16,7 +18,7 @@ fn fixture(format: &str) -> PathBuf {
 }
 
 /// A copy of a fixture, which must not be changed itself.
-pub fn copy_of(format: &str) -> tempfile::TempDir {
+pub fn copy_fixture(format: &str) -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
     copy(&fixture(format), directory.path());
     directory
@@ -38,31 +40,40 @@ fn open(directory: &Path) -> Engine {
     Engine::open(EngineConfig::in_directory(directory)).unwrap()
 }
 
-const AT: i64 = 1_600_000_000_000_000_000;
+const BASE_TIME: i64 = 1_600_000_000_000_000_000;
 const SECOND: i64 = 1_000_000_000;
 
 /// The fixture was written by builds before the WAL had segments and deletes had scopes. Files contain 20 points of
 /// hosts a and b, of which the first ten of a are deleted. A measurement was dropped. Only the WAL contains two more
 /// points, and a delete of the last points of b.
 fn check_format_1(engine: &Engine) {
-    let points = seen(engine, "m");
-    let values = |field: &str| points.keys().filter(|(_, _, own)| own == field).count();
+    let points = visible_values(engine, "m");
+    let values = |field: &str| points.keys().filter(|(_, _, name)| name == field).count();
     assert_eq!(values("v:float"), 29);
     assert_eq!((values("n:integer"), values("s:string")), (10, 18));
-    let key = |host: &str, at: i64| (host.to_string(), AT + at * SECOND, "v:float".to_string());
+    let key = |host: &str, seconds: i64| {
+        (
+            host.to_string(),
+            BASE_TIME + seconds * SECOND,
+            "v:float".to_string(),
+        )
+    };
     assert_eq!(points.get(&key("a", 10)), None);
     assert_eq!(points.get(&key("a", 11)), Some(&float(11.0)));
     assert_eq!(points.get(&key("a", 100)), Some(&float(100.0)));
     assert_eq!(points.get(&key("b", 18)), Some(&float(18.0)));
     assert_eq!(points.get(&key("b", 19)), None);
-    assert_eq!(seen(engine, "late").len(), 1);
-    assert_eq!(seen(engine, "many").len(), 20);
-    assert!(seen(engine, "gone").is_empty());
-    let two = TableName {
+    assert_eq!(visible_values(engine, "late").len(), 1);
+    assert_eq!(visible_values(engine, "many").len(), 20);
+    assert!(visible_values(engine, "gone").is_empty());
+    let second_table = TableName {
         policy: "two".into(),
         ..table("m")
     };
-    assert_eq!(seen_of(engine, &two, (i64::MIN, i64::MAX)).len(), 1);
+    assert_eq!(
+        visible_values_in(engine, &second_table, (i64::MIN, i64::MAX)).len(),
+        1
+    );
     engine.with_schema(|schema| {
         assert_eq!(schema.databases["db"].continuous_queries.len(), 1);
         assert_eq!(schema.users[0].name, "reader");
@@ -70,8 +81,8 @@ fn check_format_1(engine: &Engine) {
 }
 
 #[test]
-fn a_directory_of_format_1_is_opened_used_and_opened_again() {
-    let directory = copy_of("format-1");
+fn format_1_directory_opens_works_and_reopens() {
+    let directory = copy_fixture("format-1");
     let engine = open(directory.path());
     check_format_1(&engine);
     engine.flush().unwrap();
@@ -80,9 +91,9 @@ fn a_directory_of_format_1_is_opened_used_and_opened_again() {
     let engine = open(directory.path());
     check_format_1(&engine);
     write(&engine, batch("gone", &[("c", 1, &[("v", Value::Int(1))])]));
-    assert_eq!(seen(&engine, "gone").len(), 1);
+    assert_eq!(visible_values(&engine, "gone").len(), 1);
     delete(&engine, "m", &SeriesPredicate::All, (i64::MIN, i64::MAX)).unwrap();
-    assert!(seen(&engine, "m").is_empty());
+    assert!(visible_values(&engine, "m").is_empty());
 }
 
 const DAY: i64 = 86_400 * SECOND;
@@ -92,13 +103,13 @@ const DAY: i64 = 86_400 * SECOND;
 /// the WAL.
 #[test]
 #[ignore = "writes into the source tree"]
-fn the_fixture_of_format_2_is_written() {
-    let place = fixture("format-2");
+fn generate_format_2_fixture() {
+    let directory = fixture("format-2");
     assert!(
-        !place.exists(),
+        !directory.exists(),
         "the fixture exists, and later versions write other formats"
     );
-    let engine = crate::common::open(&place, |_| {});
+    let engine = crate::common::open(&directory, |_| {});
     let policy = PolicyChange {
         duration_ns: Some(9_999 * DAY),
         ..PolicyChange::default()
@@ -107,25 +118,31 @@ fn the_fixture_of_format_2_is_written() {
     engine.create_user("reader", "hash".into(), false).unwrap();
     let fields = [("v", float(1.5)), ("s", Value::Text("text".into()))];
     let points = (0..40).flat_map(|day| {
-        let time = AT - day * DAY;
+        let time = BASE_TIME - day * DAY;
         [("a", time, &fields[..1]), ("b", time, &fields[..])]
     });
     write(&engine, batch("m", &points.collect::<Vec<_>>()));
     engine.flush().unwrap();
-    delete(&engine, "m", &of_host("a"), (AT - 9 * DAY, AT)).unwrap();
+    delete(
+        &engine,
+        "m",
+        &host_predicate("a"),
+        (BASE_TIME - 9 * DAY, BASE_TIME),
+    )
+    .unwrap();
     engine.compact(None).unwrap();
     engine.flush().unwrap();
-    delete(&engine, "m", &of_host("b"), (AT, AT)).unwrap();
+    delete(&engine, "m", &host_predicate("b"), (BASE_TIME, BASE_TIME)).unwrap();
     write(&engine, batch("late", &[("a", 1, &fields)]));
     drop(engine);
     // Files that RocksDB creates anew.
     for database in ["meta", "wal"] {
-        for entry in fs::read_dir(place.join(database)).unwrap() {
+        for entry in fs::read_dir(directory.join(database)).unwrap() {
             let entry = entry.unwrap();
             let name = entry.file_name().to_string_lossy().into_owned();
             if ["LOCK", "LOG", "OPTIONS"]
                 .iter()
-                .any(|own| name.starts_with(own))
+                .any(|prefix| name.starts_with(prefix))
             {
                 fs::remove_file(entry.path()).unwrap();
             }
@@ -134,7 +151,7 @@ fn the_fixture_of_format_2_is_written() {
 }
 
 fn check_format_2(engine: &Engine) {
-    let points = seen(engine, "m");
+    let points = visible_values(engine, "m");
     let values = |host: &str, field: &str| {
         let keys = points.keys();
         keys.filter(|key| key.0 == host && key.2 == field).count()
@@ -144,7 +161,7 @@ fn check_format_2(engine: &Engine) {
         counts.map(|(host, field)| values(host, field)),
         [30, 39, 39]
     );
-    assert_eq!(seen(engine, "late").len(), 2);
+    assert_eq!(visible_values(engine, "late").len(), 2);
     engine.with_schema(|schema| {
         assert_eq!(schema.databases["db"].policies.len(), 2);
         assert_eq!(schema.users[0].name, "reader");
@@ -153,8 +170,8 @@ fn check_format_2(engine: &Engine) {
 }
 
 #[test]
-fn a_directory_of_format_2_is_opened_used_and_opened_again() {
-    let directory = copy_of("format-2");
+fn format_2_directory_opens_works_and_reopens() {
+    let directory = copy_fixture("format-2");
     let engine = open(directory.path());
     check_format_2(&engine);
     drop(engine);
@@ -162,13 +179,13 @@ fn a_directory_of_format_2_is_opened_used_and_opened_again() {
     check_format_2(&engine);
     engine.compact(None).unwrap();
     engine.flush().unwrap();
-    assert_eq!(seen(&engine, "m").len(), 108);
+    assert_eq!(visible_values(&engine, "m").len(), 108);
     delete(&engine, "m", &SeriesPredicate::All, (i64::MIN, i64::MAX)).unwrap();
-    assert!(seen(&engine, "m").is_empty());
+    assert!(visible_values(&engine, "m").is_empty());
 }
 
 #[test]
-fn a_catalog_of_a_later_format_is_refused() {
+fn newer_catalog_format_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path()));
     {
@@ -176,23 +193,24 @@ fn a_catalog_of_a_later_format_is_refused() {
         let catalog = rocksdb::DB::open_default(meta).unwrap();
         catalog.put(b"v", b"7").unwrap();
     }
-    let refused = Engine::open(EngineConfig::in_directory(directory.path()));
-    let error = refused.err().unwrap();
-    assert!(matches!(error, StorageError::LaterFormat { format: 7, .. }));
+    let result = Engine::open(EngineConfig::in_directory(directory.path()));
+    let error = result.err().unwrap();
+    assert!(matches!(error, StorageError::NewerFormat { format: 7, .. }));
     assert!(error.to_string().contains("newer version"));
 }
 
 /// The last version before renames wrote the fixture, and was killed: two integers in a file beside a dropped field, and
 /// a third one only in the WAL.
 #[test]
-fn a_directory_of_format_3_gets_format_5_with_its_first_rename() {
-    let directory = copy_of("format-3");
+fn format_3_upgrades_to_5_on_first_rename() {
+    let directory = copy_fixture("format-3");
     let format = || {
         let catalog = rocksdb::DB::open_default(directory.path().join("meta"));
         catalog.unwrap().get(b"v").unwrap().unwrap()
     };
-    let values =
-        |measurement| Vec::from_iter(seen(&open(directory.path()), measurement).into_values());
+    let values = |measurement| {
+        Vec::from_iter(visible_values(&open(directory.path()), measurement).into_values())
+    };
     assert_eq!(values("m"), [1, 3, 2].map(Value::Int));
     assert_eq!(format(), b"3");
     let name = NameChange {
@@ -206,7 +224,7 @@ fn a_directory_of_format_3_gets_format_5_with_its_first_rename() {
         renames_seen: 0,
     };
     open(directory.path())
-        .change(&Change::RenameMeasurement(rename))
+        .apply_change(&SchemaChange::RenameMeasurement(rename))
         .unwrap();
     assert_eq!(values("n"), [1, 3, 2].map(Value::Int));
     assert_eq!(format(), b"5");
@@ -216,10 +234,11 @@ fn a_directory_of_format_3_gets_format_5_with_its_first_rename() {
 /// `first` became `db`. Its measurement `a` became `b` and then `c`, whose field was altered to float; the old name `b`
 /// was freed. `x` became `y`. The value 3 of `c` is only in the WAL.
 #[test]
-fn directory_of_format_4_keeps_names_types_and_forwarding_after_its_migration() {
-    let directory = copy_of("format-4");
+fn format_4_upgrade_keeps_names_types_and_forwarding() {
+    let directory = copy_fixture("format-4");
     let check = |engine: &Engine| {
-        let values = |measurement| Vec::from_iter(seen(engine, measurement).into_values());
+        let values =
+            |measurement| Vec::from_iter(visible_values(engine, measurement).into_values());
         assert_eq!(values("c"), [1.0, 2.0, 3.0].map(float));
         assert_eq!(values("y"), [float(9.0)]);
         engine.with_schema(|schema| {

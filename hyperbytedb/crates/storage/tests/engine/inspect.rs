@@ -4,13 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use storage::inspect::{Inspector, Verdict, Verified};
+use storage::inspect::{FileVerdict, FileVerification, Inspector};
 use storage::{Engine, EngineConfig, SeriesPredicate, StorageError};
 
 use crate::common::{batch, delete, float, open, write};
-use crate::formats::copy_of;
+use crate::formats::copy_fixture;
 
-const AT: i64 = 1_700_000_000_000_000_000;
+const BASE_TIME: i64 = 1_700_000_000_000_000_000;
 
 fn inspector(directory: &Path) -> (Inspector, tempfile::TempDir) {
     let scratch = tempfile::tempdir().unwrap();
@@ -18,24 +18,27 @@ fn inspector(directory: &Path) -> (Inspector, tempfile::TempDir) {
     (Inspector::open(&config, scratch.path()).unwrap(), scratch)
 }
 
-fn verified(inspector: &Inspector) -> Vec<Verified> {
-    let mut all = Vec::new();
-    let keep = &mut |verified| {
-        all.push(verified);
+fn verify_files(inspector: &Inspector) -> Vec<FileVerification> {
+    let mut results = Vec::new();
+    let collect_result = &mut |verified| {
+        results.push(verified);
         true
     };
-    inspector.verify(keep).unwrap();
-    all
+    inspector.verify(collect_result).unwrap();
+    results
 }
 
 fn write_rows(engine: &Engine, measurement: &str, hosts: &[&str]) {
     let fields = [("v", float(1.5))];
-    let points: Vec<_> = hosts.iter().map(|host| (*host, AT, &fields[..])).collect();
+    let points: Vec<_> = hosts
+        .iter()
+        .map(|host| (*host, BASE_TIME, &fields[..]))
+        .collect();
     write(engine, batch(measurement, &points));
 }
 
 #[test]
-fn a_running_engine_is_looked_into_and_goes_on() {
+fn inspection_does_not_disturb_running_engine() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
     write_rows(&engine, "m", &["a", "b"]);
@@ -52,7 +55,7 @@ fn a_running_engine_is_looked_into_and_goes_on() {
     let wal = inspector.wal().unwrap();
     assert_eq!(wal.unflushed_entries, 2);
     assert_eq!(wal.written_to[0].database, "db");
-    assert!(wal.damaged.is_empty());
+    assert!(wal.corrupt_entries.is_empty());
     engine.flush().unwrap();
     let host = SeriesPredicate::Equal("host".into(), "a".into());
     delete(&engine, "m", &host, (i64::MIN, i64::MAX)).unwrap();
@@ -62,14 +65,14 @@ fn a_running_engine_is_looked_into_and_goes_on() {
     assert_eq!(tombstone.files, 2, "of m alone");
     assert_eq!(engine.usage(|_| true)[0].policies[0].usage.files, 3);
     assert!(
-        verified(&inspector)
+        verify_files(&inspector)
             .iter()
-            .all(|file| file.verdict == Verdict::Good)
+            .all(|file| file.verdict == FileVerdict::Good)
     );
 }
 
 #[test]
-fn a_changed_byte_anywhere_in_a_file_is_found_and_the_file_is_named() {
+fn verify_names_file_with_any_changed_byte() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
     write_rows(&engine, "m", &["a", "b"]);
@@ -77,31 +80,37 @@ fn a_changed_byte_anywhere_in_a_file_is_found_and_the_file_is_named() {
     engine.flush().unwrap();
     drop(engine);
     let (inspector, _scratch) = inspector(directory.path());
-    let all = verified(&inspector);
-    assert_eq!(all.len(), 2);
-    let place = directory.path().join("data").join(&all[0].path);
-    let good = fs::read(&place).unwrap();
-    for at in 0..good.len() {
-        let mut changed = good.clone();
-        changed[at] ^= 1 << (at % 8);
-        fs::write(&place, &changed).unwrap();
-        let now = verified(&inspector);
-        let is_found = matches!(now[0].verdict, Verdict::Damaged { .. });
-        assert!(is_found && now[0].path == all[0].path, "byte {at}");
-        assert_eq!(now[1], all[1], "byte {at}");
+    let baseline = verify_files(&inspector);
+    assert_eq!(baseline.len(), 2);
+    let path = directory.path().join("data").join(&baseline[0].path);
+    let intact = fs::read(&path).unwrap();
+    for offset in 0..intact.len() {
+        let mut changed = intact.clone();
+        changed[offset] ^= 1 << (offset % 8);
+        fs::write(&path, &changed).unwrap();
+        let results = verify_files(&inspector);
+        let is_detected = matches!(results[0].verdict, FileVerdict::Corrupt { .. });
+        assert!(
+            is_detected && results[0].path == baseline[0].path,
+            "byte {offset}"
+        );
+        assert_eq!(results[1], baseline[1], "byte {offset}");
     }
-    fs::write(&place, &good[..good.len() - 1]).unwrap();
+    fs::write(&path, &intact[..intact.len() - 1]).unwrap();
     assert!(matches!(
-        verified(&inspector)[0].verdict,
-        Verdict::Damaged { .. }
+        verify_files(&inspector)[0].verdict,
+        FileVerdict::Corrupt { .. }
     ));
-    fs::remove_file(&place).unwrap();
-    assert_eq!(verified(&inspector)[0].verdict, Verdict::Missing);
-    assert_eq!(inspector.orphans().unwrap().missing, [all[0].path.clone()]);
+    fs::remove_file(&path).unwrap();
+    assert_eq!(verify_files(&inspector)[0].verdict, FileVerdict::Missing);
+    assert_eq!(
+        inspector.orphans().unwrap().missing,
+        [baseline[0].path.clone()]
+    );
 }
 
 #[test]
-fn a_file_that_no_record_names_is_an_orphan_when_it_is_old() {
+fn uncataloged_file_is_orphan_once_old() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path(), |_| {}));
     let data = directory.path().join("data");
@@ -110,32 +119,34 @@ fn a_file_that_no_record_names_is_an_orphan_when_it_is_old() {
     let now = old.metadata().unwrap().modified().unwrap();
     old.set_modified(now - Duration::from_secs(3600)).unwrap();
     let (inspector, _scratch) = inspector(directory.path());
-    let found = inspector.orphans().unwrap();
+    let report = inspector.orphans().unwrap();
     assert_eq!(
-        (found.orphans, found.young),
+        (report.orphans, report.recent),
         (vec!["old.parquet".into()], vec!["new.parquet".into()])
     );
 }
 
 #[test]
-fn files_of_before_checksums_are_read_whole() {
-    let directory = copy_of("format-1");
+fn files_without_checksums_are_verified_by_reading() {
+    let directory = copy_fixture("format-1");
     let config = EngineConfig::in_directory(directory.path());
     let scratch = tempfile::tempdir().unwrap();
-    let refused = Inspector::open(&config, scratch.path()).err().unwrap();
-    assert!(matches!(refused, StorageError::EarlierFormat { format: 1 }));
+    let error = Inspector::open(&config, scratch.path()).err().unwrap();
+    assert!(matches!(error, StorageError::OlderFormat { format: 1 }));
     drop(Engine::open(config).unwrap());
     let (inspector, _scratch) = inspector(directory.path());
-    let all = verified(&inspector);
-    assert!(!all.is_empty());
+    let results = verify_files(&inspector);
+    assert!(!results.is_empty());
     assert!(
-        all.iter().all(|file| file.verdict == Verdict::Readable),
-        "{all:?}"
+        results
+            .iter()
+            .all(|file| file.verdict == FileVerdict::Readable),
+        "{results:?}"
     );
-    let place = directory.path().join("data").join(&all[0].path);
-    fs::write(&place, b"PAR1").unwrap();
+    let path = directory.path().join("data").join(&results[0].path);
+    fs::write(&path, b"PAR1").unwrap();
     assert!(matches!(
-        verified(&inspector)[0].verdict,
-        Verdict::Damaged { .. }
+        verify_files(&inspector)[0].verdict,
+        FileVerdict::Corrupt { .. }
     ));
 }

@@ -2,32 +2,36 @@
 
 use storage::FileList;
 
-use crate::common::{batch, delete, float, of_host, open, write};
+use crate::common::{batch, delete, float, host_predicate, open, write};
 
 const DAY: i64 = 86_400_000_000_000;
 
 #[test]
-fn files_are_exact_until_something_newer_doubled_or_deleted() {
+fn listing_is_exact_until_unflushed_overlap_or_delete() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| config.compaction.enabled = false);
     let point = |host: &str, time: i64| {
         write(&engine, batch("m", &[(host, time, &[("v", float(1.0))])]));
     };
     let list = |time| engine.list_files("db", None, "m", time).unwrap();
-    let all = (i64::MIN, i64::MAX);
-    assert_eq!(list(all), FileList::default());
+    let all_time = (i64::MIN, i64::MAX);
+    assert_eq!(list(all_time), FileList::default());
     for day in 0..4 {
         point("a", day * DAY + 10);
         point("b", day * DAY + 20);
     }
-    assert_eq!(list(all).exact_until, Some(10), "all is in memory");
+    assert_eq!(list(all_time).exact_until, Some(10), "all is in memory");
     engine.flush().unwrap();
-    let listed = list(all);
+    let listed = list(all_time);
     assert_eq!((listed.files.len(), listed.exact_until), (4, None));
     assert_eq!(list((DAY, 2 * DAY)).files.len(), 1);
 
     point("a", 3 * DAY + 5);
-    assert_eq!(list(all).exact_until, Some(3 * DAY + 5), "it is in memory");
+    assert_eq!(
+        list(all_time).exact_until,
+        Some(3 * DAY + 5),
+        "it is in memory"
+    );
     assert_eq!(
         list((0, DAY)).exact_until,
         None,
@@ -36,16 +40,16 @@ fn files_are_exact_until_something_newer_doubled_or_deleted() {
     point("a", 2 * DAY + 15);
     engine.flush().unwrap();
     assert_eq!(
-        list(all).exact_until,
+        list(all_time).exact_until,
         Some(2 * DAY + 15),
         "within another file"
     );
-    delete(&engine, "m", &of_host("b"), (DAY, DAY + 30)).unwrap();
-    assert_eq!(list(all).exact_until, Some(DAY + 10));
+    delete(&engine, "m", &host_predicate("b"), (DAY, DAY + 30)).unwrap();
+    assert_eq!(list(all_time).exact_until, Some(DAY + 10));
 
     engine.compact(None).unwrap();
-    let listed = list(all);
+    let listed = list(all_time);
     assert_eq!(listed.exact_until, None);
     assert_eq!(listed.files.iter().map(|file| file.rows).sum::<u64>(), 9);
-    assert!(engine.list_files("no", None, "m", all).is_err());
+    assert!(engine.list_files("no", None, "m", all_time).is_err());
 }

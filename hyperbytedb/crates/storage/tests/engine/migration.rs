@@ -2,32 +2,34 @@
 
 use std::collections::BTreeMap;
 
-use storage::migration::{MigrationStep, RunRecord, Scope, SourceLink};
+use storage::migration::{MigrationStep, RunRecord, SourceLink, VerifyScope};
 use storage::{
-    Change, Engine, EngineConfig, MeasurementScope, MigratedWrite, Origin, SeriesPredicate,
-    Version, WriteOptions, WriteRequest,
+    Engine, EngineConfig, MeasurementScope, MigratedWrite, SchemaChange, SeriesPredicate, Version,
+    WriteOptions, WriteOrigin, WriteRequest,
 };
 
-use crate::common::{Seen, batch, block_on, float, seen, write};
-use crate::formats::copy_of;
+use crate::common::{VisibleValues, batch, block_on, float, visible_values, write};
+use crate::formats::copy_fixture;
 
-const ALWAYS: (i64, i64) = (i64::MIN, i64::MAX);
+const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 
-fn step(engine: &Engine, step: MigrationStep) {
-    engine.change(&Change::Migration(step)).unwrap();
+fn apply_step(engine: &Engine, apply_step: MigrationStep) {
+    engine
+        .apply_change(&SchemaChange::Migration(apply_step))
+        .unwrap();
 }
 
 /// Opens a migration unless one is open, and begins a run.
 fn begin_run(engine: &Engine) -> Version {
-    step(
+    apply_step(
         engine,
         MigrationStep::Open {
-            source_marks: Default::default(),
-            forgets_users: false,
+            source_fingerprints: Default::default(),
+            reset_users: false,
         },
     );
     let as_of_ns = engine.next_version().time_ns();
-    step(engine, MigrationStep::BeginRun { as_of_ns });
+    apply_step(engine, MigrationStep::BeginRun { as_of_ns });
     let version = engine.with_schema(|schema| schema.open_migration().unwrap().last_run.unwrap());
     let link = SourceLink {
         run: Some(RunRecord {
@@ -37,7 +39,7 @@ fn begin_run(engine: &Engine) -> Version {
         }),
         ..SourceLink::default()
     };
-    step(
+    apply_step(
         engine,
         MigrationStep::Link {
             database: "db".into(),
@@ -47,13 +49,13 @@ fn begin_run(engine: &Engine) -> Version {
     version
 }
 
-fn write_migrated(engine: &Engine, points: &Seen, kind: MigratedWrite) {
+fn write_migrated(engine: &Engine, points: &VisibleValues, kind: MigratedWrite) {
     for ((host, time, field), value) in points {
         let request = WriteRequest {
             database: "db".into(),
             policy: None,
             batch: batch("m", &[(host, *time, &[(field, value.clone())])]),
-            origin: Origin::Imported,
+            origin: WriteOrigin::Imported,
             returns_stored: false,
             options: WriteOptions {
                 migrated: Some(kind),
@@ -64,11 +66,11 @@ fn write_migrated(engine: &Engine, points: &Seen, kind: MigratedWrite) {
     }
 }
 
-fn run(engine: &Engine, source: &Seen) -> Version {
+fn run_migration(engine: &Engine, source: &VisibleValues) -> Version {
     let run = begin_run(engine);
     write_migrated(engine, source, MigratedWrite::Run(run));
     for time in [(i64::MIN, 2), (3, i64::MAX)] {
-        step(
+        apply_step(
             engine,
             MigrationStep::Replace {
                 database: "db".into(),
@@ -82,15 +84,15 @@ fn run(engine: &Engine, source: &Seen) -> Version {
 }
 
 /// The values that a reader sees, by the plain names of their fields.
-fn stored(engine: &Engine) -> Seen {
-    let values = seen(engine, "m").into_iter();
+fn stored_values(engine: &Engine) -> VisibleValues {
+    let values = visible_values(engine, "m").into_iter();
     values
         .map(|((host, time, field), value)| ((host, time, field.replace(":float", "")), value))
         .collect()
 }
 
 fn delete(engine: &Engine, host: &str, time: (i64, i64)) {
-    let change = Change::Delete {
+    let change = SchemaChange::Delete {
         database: "db".into(),
         policy: None,
         measurements: MeasurementScope::One("m".into()),
@@ -98,7 +100,7 @@ fn delete(engine: &Engine, host: &str, time: (i64, i64)) {
         min_time: time.0,
         max_time: time.1,
     };
-    engine.change(&change).unwrap();
+    engine.apply_change(&change).unwrap();
 }
 
 fn check_history(seed: u64) {
@@ -113,15 +115,15 @@ fn check_history(seed: u64) {
     let open = || Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
     let mut engine = open();
     engine
-        .change(&Change::CreateDatabase {
+        .apply_change(&SchemaChange::CreateDatabase {
             name: "db".into(),
             policy: None,
         })
         .unwrap();
-    let mut source = Seen::new();
+    let mut source = VisibleValues::new();
     // What clients have left of each value: `None` after a delete.
     let mut edits = BTreeMap::new();
-    run(&engine, &source);
+    run_migration(&engine, &source);
     for number in 0..60 {
         let (host, field) = (
             ["a", "b"][random(2) as usize],
@@ -132,7 +134,11 @@ fn check_history(seed: u64) {
         match random(12) {
             0..=2 => {
                 source.insert(key.clone(), value.clone());
-                write_migrated(&engine, &Seen::from([(key, value)]), MigratedWrite::Copy);
+                write_migrated(
+                    &engine,
+                    &VisibleValues::from([(key, value)]),
+                    MigratedWrite::Copy,
+                );
             }
             3 => drop(source.insert(key, value)),
             4 => drop(source.remove(&key)),
@@ -149,7 +155,7 @@ fn check_history(seed: u64) {
                     ["f", "g"].map(|field| ((host.to_string(), time, field.to_string()), None)),
                 );
             }
-            8 => drop(run(&engine, &source)),
+            8 => drop(run_migration(&engine, &source)),
             9 => engine.flush().unwrap(),
             10 => engine.compact(None).unwrap(),
             _ => {
@@ -158,11 +164,11 @@ fn check_history(seed: u64) {
             }
         }
     }
-    let last = run(&engine, &source);
-    let scope = Scope {
+    let last = run_migration(&engine, &source);
+    let scope = VerifyScope {
         database: "db".into(),
         policy: "autogen".into(),
-        time: ALWAYS,
+        time: ALL_TIME,
         source: Some(last),
     };
     assert!(!engine.has_later_copies(&scope).unwrap(), "seed {seed}");
@@ -173,30 +179,34 @@ fn check_history(seed: u64) {
             .into_iter()
             .filter_map(|(key, value)| Some((key, value?))),
     );
-    assert_eq!(stored(&engine), expected, "seed {seed}");
+    assert_eq!(stored_values(&engine), expected, "seed {seed}");
 
-    step(&engine, MigrationStep::Close { is_finished: true });
+    apply_step(&engine, MigrationStep::Close { is_finished: true });
     engine.flush().unwrap();
     engine.compact(None).unwrap();
     drop(engine);
-    assert_eq!(stored(&open()), expected, "seed {seed}, after the end");
+    assert_eq!(
+        stored_values(&open()),
+        expected,
+        "seed {seed}, after the end"
+    );
 }
 
 #[test]
-fn random_history_ends_as_source_with_client_changes_on_top() {
+fn random_history_ends_as_source_plus_client_changes() {
     (1..=12).for_each(check_history);
 }
 
 /// The last version before migrations wrote the fixture, and was killed. A file has the values 1 and 2 of a measurement
 /// that was renamed to `m`, and a tombstone hides the first. The value 3 is only in the WAL.
 #[test]
-fn format_5_directory_keeps_its_delete_which_spares_migrated_points() {
-    let directory = copy_of("format-5");
+fn format_5_delete_is_retained_and_spares_migrated_points() {
+    let directory = copy_fixture("format-5");
     let open = || Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
-    let values = |engine: &Engine| Vec::from_iter(seen(engine, "m").into_values());
+    let values = |engine: &Engine| Vec::from_iter(visible_values(engine, "m").into_values());
     let engine = open();
     assert_eq!(values(&engine), [2.0, 3.0].map(float));
-    run(
+    run_migration(
         &engine,
         &[1, 2]
             .map(|time| (("h".to_string(), time, "v".to_string()), float(9.0)))

@@ -19,21 +19,23 @@ use arrow_array::types::{Float64Type, Int64Type};
 use arrow_schema::DataType;
 use parking_lot::Mutex;
 use points::TagSet;
-use storage::faults::{FaultInjector, Rule};
+use storage::faults::{FaultInjector, Invariant};
 use storage::{
-    Engine, EngineConfig, Environment, MeasurementScope, MonotonicClock, Origin, PolicyChange,
-    ReadView, SeriesPredicate, TableName, WriteRequest,
+    Engine, EngineConfig, Environment, MeasurementScope, MonotonicClock, PolicyChange, ReadView,
+    SeriesPredicate, TableName, WriteOrigin, WriteRequest,
 };
-use test_support::random::{Random, seed_or};
-use test_support::setting::number;
+use test_support::random::{SplitMixRng, seed_or};
+use test_support::setting::env_number;
 
-use crate::changes::{Changes, Delete};
-use crate::common::{HandClock, HandTicks, Value, batch, block_on, hand_clock, host_of};
+use crate::change_helpers::{ApplyChanges, DeleteRequest};
+use crate::common::{
+    ManualMonotonicClock, ManualWallClock, Value, batch, block_on, manual_clock, series_label,
+};
 
 const HOUR: i64 = 3_600_000_000_000;
 const DAY: i64 = 24 * HOUR;
 const NOON: i64 = 19_700 * DAY + 12 * HOUR;
-const ALWAYS: (i64, i64) = (i64::MIN, i64::MAX);
+const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 /// Points of the second policy expire.
 const POLICIES: [&str; 2] = ["autogen", "short"];
 const MEASUREMENTS: [&str; 2] = ["m", "n"];
@@ -42,21 +44,21 @@ const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 const FIELDS: [&str; 3] = ["v", "w", "x"];
 
 /// Signed random numbers. The seeds of the regression tests depend on this exact sequence.
-struct Dice(Random);
+struct ModelRng(SplitMixRng);
 
-impl Dice {
+impl ModelRng {
     fn below(&mut self, end: i64) -> i64 {
         (self.0.next_u64() >> 1) as i64 % end.max(1)
     }
 
-    fn of<'a, T>(&mut self, list: &'a [T]) -> &'a T {
+    fn choose<'a, T>(&mut self, list: &'a [T]) -> &'a T {
         &list[self.below(list.len() as i64) as usize]
     }
 }
 
 /// A step that changes the points.
 #[derive(Debug, Clone)]
-enum Change {
+enum ModelChange {
     Write {
         policy: usize,
         measurement: usize,
@@ -75,105 +77,105 @@ enum Change {
 }
 
 #[derive(Debug, Clone)]
-enum Step {
-    Change(Change),
+enum HistoryStep {
+    Change(ModelChange),
     Flush,
     /// Runs other changes in the middle of a flush.
-    FlushWith(Vec<Change>),
+    FlushWith(Vec<ModelChange>),
     /// As the engine runs it automatically.
-    Merge,
+    AutoCompact,
     Compact,
-    CompactWith(Vec<Change>),
+    CompactWith(Vec<ModelChange>),
     Expire,
     /// Advances the clocks by a number of hours.
-    Pass(i64),
+    AdvanceClocks(i64),
     /// The wall clock jumps ahead and is corrected again.
-    Jump,
+    ClockJump,
     Restart,
     /// Fails all effects after the given number, then restarts the node.
-    Stop(i64),
+    CrashAfter(i64),
     /// Takes a view and keeps it.
-    Look,
+    HoldView,
     /// Reads the held views and drops them.
-    LookAgain,
+    RereadViews,
 }
 
-fn change(dice: &mut Dice, now: i64) -> Change {
-    let time = |dice: &mut Dice| match dice.below(8) {
-        0..4 => now - dice.below(2 * HOUR),
-        4 | 5 => (now - dice.below(20 * DAY)) / HOUR * HOUR,
-        6 => now / DAY * DAY - dice.below(3) * DAY,
-        _ => (dice.below(19_000)) * DAY,
+fn random_change(rng: &mut ModelRng, now: i64) -> ModelChange {
+    let time = |rng: &mut ModelRng| match rng.below(8) {
+        0..4 => now - rng.below(2 * HOUR),
+        4 | 5 => (now - rng.below(20 * DAY)) / HOUR * HOUR,
+        6 => now / DAY * DAY - rng.below(3) * DAY,
+        _ => (rng.below(19_000)) * DAY,
     };
-    match dice.below(16) {
+    match rng.below(16) {
         0 | 1 => {
-            let (a, b) = (time(dice), time(dice));
-            Change::Delete {
-                policy: (dice.below(3) == 0).then(|| dice.below(2) as usize),
-                measurement: (dice.below(4) > 0).then(|| dice.below(2) as usize),
-                host: (dice.below(3) > 0).then(|| dice.below(4) as usize),
-                time: match dice.below(3) {
-                    0 => ALWAYS,
+            let (a, b) = (time(rng), time(rng));
+            ModelChange::Delete {
+                policy: (rng.below(3) == 0).then(|| rng.below(2) as usize),
+                measurement: (rng.below(4) > 0).then(|| rng.below(2) as usize),
+                host: (rng.below(3) > 0).then(|| rng.below(4) as usize),
+                time: match rng.below(3) {
+                    0 => ALL_TIME,
                     1 => (i64::MIN, a),
                     _ => (a.min(b), a.max(b)),
                 },
             }
         }
-        2 if dice.below(3) == 0 => Change::DropMeasurement(dice.below(2) as usize),
-        3 if dice.below(2) == 0 => Change::AlterPolicy(2 + dice.below(20)),
+        2 if rng.below(3) == 0 => ModelChange::DropMeasurement(rng.below(2) as usize),
+        3 if rng.below(2) == 0 => ModelChange::AlterPolicy(2 + rng.below(20)),
         _ => {
-            let count = 1 + dice.below(12);
-            let point = |dice: &mut Dice| {
-                let (host, tag) = (dice.below(4) as usize, dice.below(8) == 0);
+            let count = 1 + rng.below(12);
+            let point = |rng: &mut ModelRng| {
+                let (host, tag) = (rng.below(4) as usize, rng.below(8) == 0);
                 (
                     host,
                     tag,
-                    time(dice),
-                    dice.below(3) as usize,
-                    dice.below(1_000),
+                    time(rng),
+                    rng.below(3) as usize,
+                    rng.below(1_000),
                 )
             };
-            Change::Write {
-                policy: usize::from(dice.below(3) == 0),
-                measurement: usize::from(dice.below(4) == 0),
-                points: (0..count).map(|_| point(dice)).collect(),
+            ModelChange::Write {
+                policy: usize::from(rng.below(3) == 0),
+                measurement: usize::from(rng.below(4) == 0),
+                points: (0..count).map(|_| point(rng)).collect(),
             }
         }
     }
 }
 
-fn step(dice: &mut Dice, now: i64) -> Step {
-    let changes = |dice: &mut Dice| {
-        let count = 1 + dice.below(3);
-        (0..count).map(|_| change(dice, now)).collect()
+fn random_step(rng: &mut ModelRng, now: i64) -> HistoryStep {
+    let changes = |rng: &mut ModelRng| {
+        let count = 1 + rng.below(3);
+        (0..count).map(|_| random_change(rng, now)).collect()
     };
-    match dice.below(100) {
-        0..45 => Step::Change(change(dice, now)),
-        45..60 => Step::Flush,
-        60..64 => Step::FlushWith(changes(dice)),
-        64..74 => Step::Merge,
-        74..78 => Step::Compact,
-        78..81 => Step::CompactWith(changes(dice)),
-        81..84 => Step::Expire,
-        84..89 => Step::Pass(*dice.of(&[1, 2, 5, 24, 24 * 9])),
-        89 => Step::Jump,
-        90..92 => Step::Restart,
-        92..95 => Step::Stop(dice.below(40)),
-        95..98 => Step::Look,
-        _ => Step::LookAgain,
+    match rng.below(100) {
+        0..45 => HistoryStep::Change(random_change(rng, now)),
+        45..60 => HistoryStep::Flush,
+        60..64 => HistoryStep::FlushWith(changes(rng)),
+        64..74 => HistoryStep::AutoCompact,
+        74..78 => HistoryStep::Compact,
+        78..81 => HistoryStep::CompactWith(changes(rng)),
+        81..84 => HistoryStep::Expire,
+        84..89 => HistoryStep::AdvanceClocks(*rng.choose(&[1, 2, 5, 24, 24 * 9])),
+        89 => HistoryStep::ClockJump,
+        90..92 => HistoryStep::Restart,
+        92..95 => HistoryStep::CrashAfter(rng.below(40)),
+        95..98 => HistoryStep::HoldView,
+        _ => HistoryStep::RereadViews,
     }
 }
 
 /// Policy, measurement, series, time, field.
-type Key = (usize, usize, String, i64, usize);
-type Points = BTreeMap<Key, Value>;
+type ValueKey = (usize, usize, String, i64, usize);
+type PointMap = BTreeMap<ValueKey, Value>;
 
 /// The expected visible points.
 #[derive(Debug, Clone)]
 struct Model {
-    points: Points,
+    points: PointMap,
     /// Points that have expired at some time. A longer policy makes them visible again if their file still exists.
-    expired: Points,
+    expired: PointMap,
     /// The duration of the second policy in nanoseconds.
     duration: i64,
 }
@@ -189,23 +191,23 @@ impl Model {
     /// Records the points that have expired by now.
     fn expire(&mut self, now: i64) {
         let keys = self.points.keys();
-        let past = keys.filter(|key| key.3 < self.cutoff(key.0, now));
-        for key in past.cloned().collect::<Vec<_>>() {
+        let expired_keys = keys.filter(|key| key.3 < self.cutoff(key.0, now));
+        for key in expired_keys.cloned().collect::<Vec<_>>() {
             if let Some(value) = self.points.remove(&key) {
                 self.expired.insert(key, value);
             }
         }
     }
 
-    fn retain(&mut self, is_kept: impl Fn(&Key) -> bool) {
-        self.points.retain(|key, _| is_kept(key));
-        self.expired.retain(|key, _| is_kept(key));
+    fn retain(&mut self, predicate: impl Fn(&ValueKey) -> bool) {
+        self.points.retain(|key, _| predicate(key));
+        self.expired.retain(|key, _| predicate(key));
     }
 
-    fn apply(&mut self, change: &Change, now: i64) {
+    fn apply(&mut self, change: &ModelChange, now: i64) {
         self.expire(now);
         match change {
-            Change::Write {
+            ModelChange::Write {
                 policy,
                 measurement,
                 points,
@@ -214,27 +216,27 @@ impl Model {
                     if *time < self.cutoff(*policy, now) {
                         continue;
                     }
-                    let series = host_of(&tags_of(*host, *tag));
+                    let series = series_label(&host_tags(*host, *tag));
                     let key = (*policy, *measurement, series, *time, *field);
                     self.expired.remove(&key);
-                    self.points.insert(key, value_of(*field, *value));
+                    self.points.insert(key, field_value(*field, *value));
                 }
             }
-            Change::Delete {
+            ModelChange::Delete {
                 policy,
                 measurement,
                 host,
                 time,
             } => self.retain(|key| {
-                let is_met = policy.is_none_or(|policy| policy == key.0)
+                let is_deleted = policy.is_none_or(|policy| policy == key.0)
                     && measurement.is_none_or(|measurement| measurement == key.1)
                     && host.is_none_or(|host| key.2.split(',').next() == Some(HOSTS[host]))
                     && time.0 <= key.3
                     && key.3 <= time.1;
-                !is_met
+                !is_deleted
             }),
-            Change::DropMeasurement(dropped) => self.retain(|key| key.1 != *dropped),
-            Change::AlterPolicy(days) => {
+            ModelChange::DropMeasurement(dropped) => self.retain(|key| key.1 != *dropped),
+            ModelChange::AlterPolicy(days) => {
                 self.duration = days * DAY;
                 self.expire(now);
             }
@@ -242,19 +244,19 @@ impl Model {
     }
 
     /// Describes the difference to the visible points, if any.
-    fn check(&mut self, seen: &Points, now: i64) -> Result<(), String> {
+    fn check(&mut self, visible: &PointMap, now: i64) -> Result<(), String> {
         self.expire(now);
         for (key, value) in &self.points {
-            if seen.get(key) != Some(value) {
+            if visible.get(key) != Some(value) {
                 return Err(format!(
                     "{key:?}: expected {value:?}, found {:?}",
-                    seen.get(key)
+                    visible.get(key)
                 ));
             }
         }
-        for (key, value) in seen {
-            let is_known = self.points.contains_key(key) || self.expired.get(key) == Some(value);
-            if !is_known {
+        for (key, value) in visible {
+            let is_expected = self.points.contains_key(key) || self.expired.get(key) == Some(value);
+            if !is_expected {
                 return Err(format!("{key:?}: expected no value, found {value:?}"));
             }
         }
@@ -262,7 +264,7 @@ impl Model {
     }
 }
 
-fn tags_of(host: usize, tag: bool) -> TagSet {
+fn host_tags(host: usize, tag: bool) -> TagSet {
     let mut tags = TagSet(vec![("host".into(), HOSTS[host].into())]);
     if tag {
         tags.0.push(("x".into(), "t".into()));
@@ -270,7 +272,7 @@ fn tags_of(host: usize, tag: bool) -> TagSet {
     tags
 }
 
-fn value_of(field: usize, value: i64) -> Value {
+fn field_value(field: usize, value: i64) -> Value {
     match field {
         0 => Value::Float((value as f64).to_bits()),
         _ => Value::Int(value),
@@ -280,14 +282,14 @@ fn value_of(field: usize, value: i64) -> Value {
 type Interruption = Box<dyn FnOnce() + Send>;
 
 /// Stops all effects after a number of them, runs other changes in the middle of one, and breaks a rule.
-struct World {
+struct ModelFaults {
     effects_left: AtomicI64,
     /// Runs before a later effect on a file, after the given number of them.
     interruption: Mutex<Option<(i64, Interruption)>>,
-    broken: Option<Rule>,
+    broken_rule: Option<Invariant>,
 }
 
-impl FaultInjector for World {
+impl FaultInjector for ModelFaults {
     fn before(&self, effect: &'static str) -> io::Result<()> {
         if self.effects_left.fetch_sub(1, Ordering::SeqCst) <= 0 {
             return Err(io::Error::other(format!("stopped before a {effect}")));
@@ -296,42 +298,42 @@ impl FaultInjector for World {
         if ["file create", "file sync", "directory sync"].contains(&effect) {
             let due = {
                 let mut interruption = self.interruption.lock();
-                let is_due = interruption.as_mut().is_some_and(|(left, _)| {
-                    *left -= 1;
-                    *left < 0
+                let is_due = interruption.as_mut().is_some_and(|(remaining, _)| {
+                    *remaining -= 1;
+                    *remaining < 0
                 });
                 interruption.take_if(|_| is_due)
             };
-            if let Some((_, happen)) = due {
-                happen();
+            if let Some((_, callback)) = due {
+                callback();
             }
         }
         Ok(())
     }
 
-    fn breaks(&self, rule: Rule) -> bool {
-        self.broken == Some(rule)
+    fn violates(&self, rule: Invariant) -> bool {
+        self.broken_rule == Some(rule)
     }
 }
 
 /// The state of a node during its history.
-struct Life<'a> {
+struct ModelRun<'a> {
     directory: &'a Path,
     keep_versions: bool,
-    world: Arc<World>,
-    clock: Arc<HandClock>,
-    ticks: Arc<HandTicks>,
+    faults: Arc<ModelFaults>,
+    clock: Arc<ManualWallClock>,
+    monotonic: Arc<ManualMonotonicClock>,
     jumps: u32,
     engine: Option<Arc<Engine>>,
     model: Arc<Mutex<Model>>,
     /// With the points visible at that time; later deletes may hide some of them.
-    views: Vec<(ReadView, Points)>,
+    views: Vec<(ReadView, PointMap)>,
 }
 
 /// The error that stopped a change.
-type Failed = storage::StorageError;
+type ChangeError = storage::StorageError;
 
-fn name(policy: usize, measurement: usize) -> TableName {
+fn table_name(policy: usize, measurement: usize) -> TableName {
     TableName {
         database: "db".into(),
         policy: POLICIES[policy].into(),
@@ -339,16 +341,16 @@ fn name(policy: usize, measurement: usize) -> TableName {
     }
 }
 
-fn make(engine: &Engine, change: &Change) -> Result<(), Failed> {
+fn apply_change(engine: &Engine, change: &ModelChange) -> Result<(), ChangeError> {
     match change {
-        Change::Write {
+        ModelChange::Write {
             policy,
             measurement,
             points,
         } => {
             let fields: Vec<[(&str, Value); 1]> = points
                 .iter()
-                .map(|point| [(FIELDS[point.3], value_of(point.3, point.4))])
+                .map(|point| [(FIELDS[point.3], field_value(point.3, point.4))])
                 .collect();
             let plain: Vec<_> = points
                 .iter()
@@ -357,24 +359,24 @@ fn make(engine: &Engine, change: &Change) -> Result<(), Failed> {
                 .collect();
             let mut batch = batch(MEASUREMENTS[*measurement], &plain);
             for (table, point) in batch.tables.iter_mut().zip(points) {
-                table.series = vec![tags_of(point.0, point.1)];
+                table.series = vec![host_tags(point.0, point.1)];
             }
             let written = engine.write(WriteRequest {
                 database: "db".into(),
                 policy: Some(POLICIES[*policy].into()),
                 batch,
-                origin: Origin::Local,
+                origin: WriteOrigin::Local,
                 returns_stored: false,
                 options: Default::default(),
             });
             block_on(written).map(|_report| ())
         }
-        Change::Delete {
+        ModelChange::Delete {
             policy,
             measurement,
             host,
             time,
-        } => engine.delete(&Delete {
+        } => engine.delete(&DeleteRequest {
             database: "db",
             policy: policy.map(|policy| POLICIES[policy]),
             measurements: &measurement.map_or(MeasurementScope::All, |measurement| {
@@ -385,14 +387,16 @@ fn make(engine: &Engine, change: &Change) -> Result<(), Failed> {
             }),
             time: *time,
         }),
-        Change::DropMeasurement(measurement) => {
+        ModelChange::DropMeasurement(measurement) => {
             engine.drop_measurement("db", MEASUREMENTS[*measurement])
         }
-        Change::AlterPolicy(days) => engine.alter_policy("db", POLICIES[1], &short(*days)),
+        ModelChange::AlterPolicy(days) => {
+            engine.alter_policy("db", POLICIES[1], &short_policy(*days))
+        }
     }
 }
 
-fn short(days: i64) -> PolicyChange {
+fn short_policy(days: i64) -> PolicyChange {
     PolicyChange {
         duration_ns: Some(days * DAY),
         shard_duration_ns: Some(DAY),
@@ -401,14 +405,14 @@ fn short(days: i64) -> PolicyChange {
 }
 
 /// All points of a view, merged as a whole.
-fn read(view: &ReadView, policy: usize, measurement: usize) -> Result<Points, String> {
+fn read(view: &ReadView, policy: usize, measurement: usize) -> Result<PointMap, String> {
     let columns: Vec<u32> = (0..view.columns.len() as u32).collect();
-    let mut seen = Points::new();
+    let mut visible = PointMap::new();
     for rows in view.rows(&columns) {
         let rows = rows.map_err(|error| error.to_string())?;
         for column in &rows.columns {
             let field = view.columns[column.id as usize].name.as_str();
-            let field = FIELDS.iter().position(|own| *own == field);
+            let field = FIELDS.iter().position(|name| *name == field);
             for row in (0..rows.len()).filter(|row| column.values.is_valid(*row)) {
                 let value = match column.values.data_type() {
                     DataType::Float64 => Value::Float(
@@ -420,19 +424,25 @@ fn read(view: &ReadView, policy: usize, measurement: usize) -> Result<Points, St
                     ),
                     _ => Value::Int(column.values.as_primitive::<Int64Type>().value(row)),
                 };
-                let tags = view.table.with_series(|all| all.tags(rows.series[row]));
+                let tags = view.table.with_series(|index| index.tags(rows.series[row]));
                 let field = field.ok_or("found a field that was never written")?;
-                let key = (policy, measurement, host_of(&tags), rows.times[row], field);
-                if seen.insert(key, value).is_some() {
+                let key = (
+                    policy,
+                    measurement,
+                    series_label(&tags),
+                    rows.times[row],
+                    field,
+                );
+                if visible.insert(key, value).is_some() {
                     return Err(format!("a point is seen twice at {}", rows.times[row]));
                 }
             }
         }
     }
-    Ok(seen)
+    Ok(visible)
 }
 
-impl Life<'_> {
+impl ModelRun<'_> {
     fn now(&self) -> i64 {
         self.clock.0.load(Ordering::SeqCst)
     }
@@ -443,57 +453,66 @@ impl Life<'_> {
 
     fn start(&mut self) -> Result<(), String> {
         let mut config = EngineConfig::in_directory(self.directory);
-        config.sync = storage::Sync::Off;
+        config.sync = storage::SyncPolicy::Off;
         config.flush_age = Duration::from_secs(36_000_000);
         config.layout.keep_versions = self.keep_versions;
-        config.compaction.rest = Duration::from_secs(3600);
+        config.compaction.idle_time = Duration::from_secs(3600);
         config.compaction.target_bytes = 20_000;
         let environment = Environment {
             clock: self.clock.clone(),
-            monotonic: self.ticks.clone() as Arc<dyn MonotonicClock>,
-            faults: self.world.clone(),
+            monotonic: self.monotonic.clone() as Arc<dyn MonotonicClock>,
+            faults: self.faults.clone(),
             ..Environment::default()
         };
-        self.world.effects_left.store(i64::MAX, Ordering::SeqCst);
+        self.faults.effects_left.store(i64::MAX, Ordering::SeqCst);
         let engine = Engine::open_with(config, environment).map_err(|error| error.to_string())?;
         engine.create_database("db", None).unwrap();
         let policies = engine.with_schema(|schema| schema.databases["db"].policies.len());
         if policies == 1 {
             let days = self.model.lock().duration / DAY;
             engine
-                .create_policy("db", POLICIES[1], &short(days))
+                .create_policy("db", POLICIES[1], &short_policy(days))
                 .unwrap();
         }
         self.engine = Some(Arc::new(engine));
         Ok(())
     }
 
-    fn seen(&self) -> Result<Points, String> {
-        let mut seen = Points::new();
+    fn visible_points(&self) -> Result<PointMap, String> {
+        let mut visible = PointMap::new();
         for policy in 0..POLICIES.len() {
             for measurement in 0..MEASUREMENTS.len() {
-                let view = self.engine().read_view(&name(policy, measurement), ALWAYS);
+                let view = self
+                    .engine()
+                    .read_view(&table_name(policy, measurement), ALL_TIME);
                 if let Some(view) = view.map_err(|error| error.to_string())? {
-                    seen.extend(read(&view, policy, measurement)?);
+                    visible.extend(read(&view, policy, measurement)?);
                 }
             }
         }
-        Ok(seen)
+        Ok(visible)
     }
 
     /// Checks that the visible points are right, and that the index has exactly their series.
     fn check(&self) -> Result<(), String> {
-        let seen = self.seen()?;
-        self.model.lock().check(&seen, self.now())?;
+        let visible = self.visible_points()?;
+        self.model.lock().check(&visible, self.now())?;
         for measurement in 0..MEASUREMENTS.len() {
-            let name = name(0, measurement);
+            let name = table_name(0, measurement);
             let table = self
                 .engine()
                 .with_schema(|schema| schema.table(&name).cloned());
             let indexed: BTreeSet<String> = table.map_or_else(BTreeSet::new, |table| {
-                table.with_series(|all| all.ids().map(|id| host_of(&all.tags(id))).collect())
+                table.with_series(|index| {
+                    index
+                        .ids()
+                        .map(|id| series_label(&index.tags(id)))
+                        .collect()
+                })
             });
-            let keys = seen.keys().filter(|key| (key.0, key.1) == (0, measurement));
+            let keys = visible
+                .keys()
+                .filter(|key| (key.0, key.1) == (0, measurement));
             let with_points: BTreeSet<String> = keys.map(|key| key.2.clone()).collect();
             if indexed != with_points {
                 return Err(format!(
@@ -505,83 +524,86 @@ impl Life<'_> {
     }
 
     /// Runs changes before one of the next effects on files.
-    fn interrupt(&self, after: i64, changes: Vec<Change>) {
+    fn interrupt(&self, after: i64, changes: Vec<ModelChange>) {
         let (engine, model) = (Arc::downgrade(self.engine()), self.model.clone());
         let clock = self.clock.clone();
-        let happen = move || {
+        let callback = move || {
             let Some(engine) = engine.upgrade() else {
                 return;
             };
             for change in changes {
-                make(&engine, &change).unwrap();
+                apply_change(&engine, &change).unwrap();
                 model.lock().apply(&change, clock.0.load(Ordering::SeqCst));
             }
         };
-        *self.world.interruption.lock() = Some((after, Box::new(happen)));
+        *self.faults.interruption.lock() = Some((after, Box::new(callback)));
     }
 
-    fn live(&mut self, step: Step, dice: &mut Dice) -> Result<(), String> {
-        let text = |error: Failed| error.to_string();
+    fn run_step(&mut self, step: HistoryStep, rng: &mut ModelRng) -> Result<(), String> {
+        let to_message = |error: ChangeError| error.to_string();
         match step {
-            Step::Change(change) => {
-                make(self.engine(), &change).map_err(text)?;
+            HistoryStep::Change(change) => {
+                apply_change(self.engine(), &change).map_err(to_message)?;
                 self.model.lock().apply(&change, self.now());
             }
-            Step::Flush => self.engine().flush().map_err(text)?,
-            Step::FlushWith(changes) => {
-                self.interrupt(dice.below(4), changes);
-                self.engine().flush().map_err(text)?;
+            HistoryStep::Flush => self.engine().flush().map_err(to_message)?,
+            HistoryStep::FlushWith(changes) => {
+                self.interrupt(rng.below(4), changes);
+                self.engine().flush().map_err(to_message)?;
             }
-            Step::Merge => while self.engine().merge_due() {},
-            Step::Compact => self.engine().compact(None).map_err(text)?,
-            Step::CompactWith(changes) => {
-                self.interrupt(dice.below(6), changes);
-                self.engine().compact(None).map_err(text)?;
+            HistoryStep::AutoCompact => while self.engine().run_due_compactions() {},
+            HistoryStep::Compact => self.engine().compact(None).map_err(to_message)?,
+            HistoryStep::CompactWith(changes) => {
+                self.interrupt(rng.below(6), changes);
+                self.engine().compact(None).map_err(to_message)?;
             }
-            Step::Expire => self.engine().expire().map_err(text)?,
-            Step::Pass(hours) => {
+            HistoryStep::Expire => self.engine().expire().map_err(to_message)?,
+            HistoryStep::AdvanceClocks(hours) => {
                 self.clock.0.fetch_add(hours * HOUR, Ordering::SeqCst);
-                self.ticks.pass(Duration::from_secs(hours as u64 * 3600));
+                self.monotonic
+                    .advance(Duration::from_secs(hours as u64 * 3600));
             }
-            Step::Jump => self.jump()?,
-            Step::Restart => self.restart()?,
-            Step::Stop(effects) => self.stop(effects, dice)?,
-            Step::Look => {
-                let (policy, measurement) = (dice.below(2) as usize, dice.below(2) as usize);
-                let view = self.engine().read_view(&name(policy, measurement), ALWAYS);
-                if let Some(view) = view.map_err(text)? {
-                    let seen = read(&view, policy, measurement)?;
-                    self.views.push((view, seen));
+            HistoryStep::ClockJump => self.jump_clock()?,
+            HistoryStep::Restart => self.restart()?,
+            HistoryStep::CrashAfter(effects) => self.crash_after(effects, rng)?,
+            HistoryStep::HoldView => {
+                let (policy, measurement) = (rng.below(2) as usize, rng.below(2) as usize);
+                let view = self
+                    .engine()
+                    .read_view(&table_name(policy, measurement), ALL_TIME);
+                if let Some(view) = view.map_err(to_message)? {
+                    let visible = read(&view, policy, measurement)?;
+                    self.views.push((view, visible));
                 }
             }
-            Step::LookAgain => self.look_again()?,
+            HistoryStep::RereadViews => self.reread_views()?,
         }
         // The interruption may not have happened.
-        *self.world.interruption.lock() = None;
+        *self.faults.interruption.lock() = None;
         Ok(())
     }
 
     /// Runs with a clock that is far ahead. Every other time, a write gets its version from that clock, and the node is
     /// restarted before it has checked it.
-    fn jump(&mut self) -> Result<(), String> {
-        let text = |error: Failed| error.to_string();
+    fn jump_clock(&mut self) -> Result<(), String> {
+        let to_message = |error: ChangeError| error.to_string();
         let now = self.now();
         self.clock.0.store(now + 900 * DAY, Ordering::SeqCst);
         self.jumps += 1;
         if self.jumps.is_multiple_of(2) {
-            let write = Change::Write {
+            let write = ModelChange::Write {
                 policy: 0,
                 measurement: 0,
                 points: vec![(0, false, now, 0, 1)],
             };
-            make(self.engine(), &write).map_err(text)?;
+            apply_change(self.engine(), &write).map_err(to_message)?;
             self.model.lock().apply(&write, now);
             self.restart()?;
         }
-        self.engine().expire().map_err(text)?;
-        self.engine().compact(None).map_err(text)?;
+        self.engine().expire().map_err(to_message)?;
+        self.engine().compact(None).map_err(to_message)?;
         self.clock.0.store(now, Ordering::SeqCst);
-        self.engine().expire().map_err(text)
+        self.engine().expire().map_err(to_message)
     }
 
     fn restart(&mut self) -> Result<(), String> {
@@ -592,26 +614,26 @@ impl Life<'_> {
 
     /// Continues until an effect fails, then restarts. The interrupted change must be applied completely or not at
     /// all.
-    fn stop(&mut self, effects: i64, dice: &mut Dice) -> Result<(), String> {
-        self.world.effects_left.store(effects, Ordering::SeqCst);
-        let mut unsure = None;
+    fn crash_after(&mut self, effects: i64, rng: &mut ModelRng) -> Result<(), String> {
+        self.faults.effects_left.store(effects, Ordering::SeqCst);
+        let mut interrupted = None;
         for _ in 0..20 {
             let engine = self.engine().clone();
-            let failed = match step(dice, self.now()) {
-                Step::Change(change) => {
-                    let made = make(&engine, &change);
-                    match made.is_ok() {
+            let failed = match random_step(rng, self.now()) {
+                HistoryStep::Change(change) => {
+                    let result = apply_change(&engine, &change);
+                    match result.is_ok() {
                         true => self.model.lock().apply(&change, self.now()),
-                        false => unsure = Some(change),
+                        false => interrupted = Some(change),
                     }
-                    made.is_err()
+                    result.is_err()
                 }
-                Step::Flush => engine.flush().is_err(),
-                Step::Compact => engine.compact(None).is_err(),
-                Step::Expire => engine.expire().is_err(),
+                HistoryStep::Flush => engine.flush().is_err(),
+                HistoryStep::Compact => engine.compact(None).is_err(),
+                HistoryStep::Expire => engine.expire().is_err(),
                 _ => {
-                    engine.merge_due();
-                    self.world.effects_left.load(Ordering::SeqCst) <= 0
+                    engine.run_due_compactions();
+                    self.faults.effects_left.load(Ordering::SeqCst) <= 0
                 }
             };
             if failed {
@@ -619,18 +641,18 @@ impl Life<'_> {
             }
         }
         self.restart()?;
-        let Some(change) = unsure else {
+        let Some(change) = interrupted else {
             return Ok(());
         };
-        let seen = self.seen()?;
-        let mut after = self.model.lock().clone();
-        after.apply(&change, self.now());
+        let visible = self.visible_points()?;
+        let mut model_after = self.model.lock().clone();
+        model_after.apply(&change, self.now());
         // The change may have been applied although it failed: dropping a measurement and searching for series without
         // points come after it.
-        if after.check(&seen, self.now()).is_ok() {
-            *self.model.lock() = after;
+        if model_after.check(&visible, self.now()).is_ok() {
+            *self.model.lock() = model_after;
         }
-        if let Change::AlterPolicy(_) = change {
+        if let ModelChange::AlterPolicy(_) = change {
             let policy = self.engine().with_schema(|schema| {
                 schema.databases["db"]
                     .policy(Some(POLICIES[1]))
@@ -642,26 +664,26 @@ impl Life<'_> {
         Ok(())
     }
 
-    fn look_again(&mut self) -> Result<(), String> {
+    fn reread_views(&mut self) -> Result<(), String> {
         for (view, before) in std::mem::take(&mut self.views) {
-            let seen = read(&view, 0, 0)?;
-            let values = |points: &Points| -> BTreeSet<(String, i64, usize, Value)> {
+            let visible = read(&view, 0, 0)?;
+            let values = |points: &PointMap| -> BTreeSet<(String, i64, usize, Value)> {
                 let points = points.iter();
                 points
                     .map(|(key, value)| (key.2.clone(), key.3, key.4, value.clone()))
                     .collect()
             };
             // Series that were deleted since are no longer in the index.
-            let live: BTreeSet<String> = view.table.with_series(|all| {
-                let ids = all.ids();
-                ids.map(|id| host_of(&all.tags(id))).collect()
+            let live: BTreeSet<String> = view.table.with_series(|index| {
+                let ids = index.ids();
+                ids.map(|id| series_label(&index.tags(id))).collect()
             });
-            let mut wanted = values(&before);
-            wanted.retain(|point| live.contains(&point.0));
-            let mut seen = values(&seen);
-            seen.retain(|point| live.contains(&point.0));
-            if seen != wanted {
-                let lost: Vec<_> = wanted.symmetric_difference(&seen).take(3).collect();
+            let mut expected = values(&before);
+            expected.retain(|point| live.contains(&point.0));
+            let mut visible = values(&visible);
+            visible.retain(|point| live.contains(&point.0));
+            if visible != expected {
+                let lost: Vec<_> = expected.symmetric_difference(&visible).take(3).collect();
                 return Err(format!("a view has changed: {lost:?}"));
             }
         }
@@ -670,84 +692,84 @@ impl Life<'_> {
 }
 
 /// Runs the history of a seed, and returns a description of the first error.
-fn live(seed: u64, steps: u64, broken: Option<Rule>) -> Result<(), String> {
+fn run_history(seed: u64, steps: u64, broken_rule: Option<Invariant>) -> Result<(), String> {
     let directory = tempfile::tempdir().unwrap();
-    let mut dice = Dice(Random::new(seed));
-    let mut life = Life {
+    let mut rng = ModelRng(SplitMixRng::new(seed));
+    let mut run = ModelRun {
         directory: directory.path(),
-        keep_versions: broken.is_none() && seed.is_multiple_of(3),
-        world: Arc::new(World {
+        keep_versions: broken_rule.is_none() && seed.is_multiple_of(3),
+        faults: Arc::new(ModelFaults {
             effects_left: AtomicI64::new(i64::MAX),
             interruption: Mutex::new(None),
-            broken,
+            broken_rule,
         }),
-        clock: hand_clock(NOON),
-        ticks: HandTicks::new(),
+        clock: manual_clock(NOON),
+        monotonic: ManualMonotonicClock::new(),
         jumps: 0,
         engine: None,
         model: Arc::new(Mutex::new(Model {
-            points: Points::new(),
-            expired: Points::new(),
+            points: PointMap::new(),
+            expired: PointMap::new(),
             duration: 10 * DAY,
         })),
         views: Vec::new(),
     };
-    life.start()?;
-    for at in 0..steps {
-        let step = step(&mut dice, life.now());
-        let text = format!("step {at}, {step:?}");
+    run.start()?;
+    for index in 0..steps {
+        let step = random_step(&mut rng, run.now());
+        let description = format!("step {index}, {step:?}");
         // Shown when the test fails.
-        eprintln!("{text}");
-        let lived = life.live(step, &mut dice).and_then(|()| life.check());
-        lived.map_err(|error| format!("TEST_SEED={seed}, {text}: {error}"))?;
+        eprintln!("{description}");
+        let result = run.run_step(step, &mut rng).and_then(|()| run.check());
+        result.map_err(|error| format!("TEST_SEED={seed}, {description}: {error}"))?;
     }
     Ok(())
 }
 
 #[test]
-fn what_is_seen_is_what_was_written_whatever_happens() {
-    let (first, steps) = (seed_or(1), number("MODEL_STEPS", 120));
-    for seed in first..first + number("MODEL_SEEDS", 12) {
-        if let Err(error) = live(seed, steps, None) {
+fn random_histories_match_model() {
+    let (first, steps) = (seed_or(1), env_number("MODEL_STEPS", 120));
+    for seed in first..first + env_number("MODEL_SEEDS", 12) {
+        if let Err(error) = run_history(seed, steps, None) {
             panic!("{error}");
         }
     }
 }
 
 #[test]
-fn histories_with_clock_jumps_at_a_start_lose_no_point() {
+fn clock_jumps_at_startup_lose_no_points() {
     for seed in [19, 25, 33, 37, 40] {
-        live(seed, 120, None).unwrap();
+        run_history(seed, 120, None).unwrap();
     }
 }
 
-fn is_noticed(rule: Rule) {
-    let noticed = (1..=200).find_map(|seed| live(seed, 120, Some(rule)).err());
-    let noticed = noticed.unwrap_or_else(|| panic!("no history detects a violation of {rule:?}"));
-    eprintln!("{rule:?}: {noticed}");
+fn assert_violation_detected(rule: Invariant) {
+    let failure = (1..=200).find_map(|seed| run_history(seed, 120, Some(rule)).err());
+    let failure = failure.unwrap_or_else(|| panic!("no history detects a violation of {rule:?}"));
+    eprintln!("{rule:?}: {failure}");
 }
 
 #[test]
-fn files_between_merged_ones_are_noticed() {
-    is_noticed(Rule::NoneBetween);
+fn model_detects_compaction_of_non_adjacent_files() {
+    assert_violation_detected(Invariant::NoInterleavedFile);
 }
 
 #[test]
-fn a_merged_file_that_passes_over_a_later_delete_is_noticed() {
-    is_noticed(Rule::DeletesOfBefore);
+fn model_detects_compaction_ignoring_later_delete() {
+    assert_violation_detected(Invariant::PurgeOnlyEarlierDeletes);
 }
 
 #[test]
-fn a_delete_that_is_forgotten_before_the_log_is_noticed() {
-    is_noticed(Rule::DeletesOutliveLog);
+fn model_detects_tombstone_dropped_before_wal() {
+    assert_violation_detected(Invariant::TombstonesOutliveWal);
 }
 
 #[test]
-fn files_that_go_before_their_readers_are_noticed() {
-    is_noticed(Rule::ReadersKeepFiles);
+fn model_detects_files_removed_under_readers() {
+    assert_violation_detected(Invariant::ReadersKeepFiles);
 }
 
 #[test]
-fn files_that_go_before_others_take_their_place_are_noticed() {
-    is_noticed(Rule::OneTransaction);
+fn model_detects_non_atomic_file_replacement() {
+    assert_violation_detected(Invariant::OneTransaction);
 }

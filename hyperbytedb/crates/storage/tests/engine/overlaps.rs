@@ -4,17 +4,17 @@ use storage::{Engine, Result};
 
 use crate::common::{batch, float, open, table, write};
 
-fn windows(engine: &Engine, time: (i64, i64), examines: bool) -> Vec<(i64, i64)> {
+fn windows(engine: &Engine, time: (i64, i64), examine_overlaps: bool) -> Vec<(i64, i64)> {
     let mut view = engine.read_view(&table("m"), time).unwrap().unwrap();
-    if examines {
+    if examine_overlaps {
         view.examine_overlaps(|_| Result::Ok(())).unwrap();
     }
-    view.skip_known_overlaps();
+    view.skip_duplicate_free_overlaps();
     view.windows
 }
 
 #[test]
-fn a_finding_holds_for_its_times_and_sources_only() {
+fn overlap_check_applies_only_to_its_range_and_sources() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| config.compaction.enabled = false);
     let value = [("v", float(1.0))];

@@ -1,9 +1,9 @@
 //! Cached values are returned only for the column and the rows that they were read from.
 
-use crate::common::{Point, Value, batch, open, seen, seen_between, write};
+use crate::common::{Point, Value, batch, open, visible_values, visible_values_between, write};
 
 #[test]
-fn single_rows_of_different_columns_are_told_apart() {
+fn cache_distinguishes_single_rows_of_different_columns() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| config.flush_rows = 1_000);
     let names: Vec<String> = (0..16).map(|field| format!("f{field:02}")).collect();
@@ -15,9 +15,10 @@ fn single_rows_of_different_columns_are_told_apart() {
             let point: Point<'_> = (&host.to_string(), time, &fields);
             write(&engine, batch(&measurement, &[point]));
         }
-        let written = seen(&engine, &measurement);
+        let written = visible_values(&engine, &measurement);
         engine.flush().unwrap();
-        let read = (0..times).flat_map(|time| seen_between(&engine, &measurement, time, time));
+        let read =
+            (0..times).flat_map(|time| visible_values_between(&engine, &measurement, time, time));
         assert_eq!(written, read.collect(), "{measurement}");
     }
 }

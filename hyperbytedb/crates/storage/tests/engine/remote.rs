@@ -4,36 +4,37 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use storage::{Answer, Engine, EngineConfig, Environment, Remote};
+use storage::{Engine, EngineConfig, Environment, PendingBytes, RemoteStore};
 
-use crate::changes::Changes;
+use crate::change_helpers::ApplyChanges;
 use crate::common::{
-    batch, delete, files_below, float, hand_clock, of_host, seen, table, until, write,
+    batch, delete, float, host_predicate, list_files_recursively, manual_clock, table,
+    visible_values, wait_until, write,
 };
 
 const DAY: i64 = 86_400_000_000_000;
 
 /// A directory that stands in for a bucket.
-struct Copies {
-    place: PathBuf,
-    read: AtomicU64,
+struct FakeBucket {
+    directory: PathBuf,
+    bytes_read: AtomicU64,
 }
 
-impl Remote for Copies {
-    fn ask(&self, path: &str, offset: u64, length: u64) -> Answer {
-        self.read.fetch_add(length, Ordering::Relaxed);
-        let bytes = std::fs::read(self.place.join(path.replace('/', "+")));
+impl RemoteStore for FakeBucket {
+    fn request_range(&self, path: &str, offset: u64, length: u64) -> PendingBytes {
+        self.bytes_read.fetch_add(length, Ordering::Relaxed);
+        let bytes = std::fs::read(self.directory.join(path.replace('/', "+")));
         Box::new(move || Ok(bytes?[offset as usize..][..length as usize].to_vec()))
     }
 }
 
-fn open(directory: &Path, remote: Option<Arc<dyn Remote>>) -> storage::Result<Engine> {
+fn open(directory: &Path, remote: Option<Arc<dyn RemoteStore>>) -> storage::Result<Engine> {
     let mut config = EngineConfig::in_directory(directory);
     config.compaction.enabled = false;
     // Without a cache, every read goes to the files.
-    config.page_bytes_max = 0;
+    config.page_cache_bytes = 0;
     let environment = Environment {
-        clock: hand_clock(1_700_000_000_000_000_000),
+        clock: manual_clock(1_700_000_000_000_000_000),
         remote,
         ..Environment::default()
     };
@@ -41,14 +42,14 @@ fn open(directory: &Path, remote: Option<Arc<dyn Remote>>) -> storage::Result<En
 }
 
 #[test]
-fn files_that_are_elsewhere_go_and_are_read_from_there() {
+fn evicted_files_are_read_from_bucket() {
     let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let (node, bucket) = (directories[0].path(), directories[1].path());
-    let copies = Arc::new(Copies {
-        place: bucket.to_path_buf(),
-        read: AtomicU64::new(0),
+    let remote = Arc::new(FakeBucket {
+        directory: bucket.to_path_buf(),
+        bytes_read: AtomicU64::new(0),
     });
-    let engine = open(node, Some(copies.clone())).unwrap();
+    let engine = open(node, Some(remote.clone())).unwrap();
     engine.create_database("db", None).unwrap();
     for day in 0..4 {
         for host in ["a", "b"] {
@@ -57,41 +58,41 @@ fn files_that_are_elsewhere_go_and_are_read_from_there() {
         }
     }
     engine.flush().unwrap();
-    let expected = seen(&engine, "m");
+    let expected = visible_values(&engine, "m");
     let data = node.join("data");
-    for file in files_below(&data) {
+    for file in list_files_recursively(&data) {
         let name = file.strip_prefix(&data).unwrap().display().to_string();
         std::fs::copy(&file, bucket.join(name.replace('/', "+"))).unwrap();
     }
-    let here = || {
-        let files = files_below(&data).into_iter();
+    let local_file_count = || {
+        let files = list_files_recursively(&data).into_iter();
         files
             .filter(|file| file.extension().unwrap() == "parquet")
             .count()
     };
-    assert_eq!(here(), 4);
-    let of_first_day = (i64::MIN, DAY - 1);
-    let view = engine.read_view(&table("m"), of_first_day).unwrap();
-    engine.keep_local(0, &|_| true).unwrap();
-    assert_eq!(here(), 1, "one is being read");
+    assert_eq!(local_file_count(), 4);
+    let first_day = (i64::MIN, DAY - 1);
+    let view = engine.read_view(&table("m"), first_day).unwrap();
+    engine.evict_local_files(0, &|_| true).unwrap();
+    assert_eq!(local_file_count(), 1, "one is being read");
     drop(view);
-    assert_eq!(engine.keep_local(0, &|_| true).unwrap(), 0);
-    assert_eq!(here(), 0);
-    assert_eq!(seen(&engine, "m"), expected);
-    assert!(copies.read.load(Ordering::Relaxed) > 0);
-    engine.keep_local(0, &|_| true).unwrap();
+    assert_eq!(engine.evict_local_files(0, &|_| true).unwrap(), 0);
+    assert_eq!(local_file_count(), 0);
+    assert_eq!(visible_values(&engine, "m"), expected);
+    assert!(remote.bytes_read.load(Ordering::Relaxed) > 0);
+    engine.evict_local_files(0, &|_| true).unwrap();
     drop(engine);
 
-    let refused = open(node, None).err().unwrap().to_string();
-    assert!(refused.contains("storage.backend"), "{refused}");
-    let engine = open(node, Some(copies)).unwrap();
-    assert_eq!(seen(&engine, "m"), expected);
+    let message = open(node, None).err().unwrap().to_string();
+    assert!(message.contains("storage.backend"), "{message}");
+    let engine = open(node, Some(remote)).unwrap();
+    assert_eq!(visible_values(&engine, "m"), expected);
     // Changes to the files fetch them first.
-    delete(&engine, "m", &of_host("b"), (i64::MIN, i64::MAX)).unwrap();
+    delete(&engine, "m", &host_predicate("b"), (i64::MIN, i64::MAX)).unwrap();
     engine.compact(None).unwrap();
-    assert_eq!(seen(&engine, "m").len(), 4);
+    assert_eq!(visible_values(&engine, "m").len(), 4);
     let is_file = |file: &PathBuf| file.extension().unwrap() == "parquet";
-    until("nothing else is left", || {
-        files_below(&data).iter().all(is_file)
+    wait_until("nothing else is left", || {
+        list_files_recursively(&data).iter().all(is_file)
     });
 }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::changes::Changes;
+use crate::change_helpers::ApplyChanges;
 use crate::common::{
-    HandClock, HandTicks, Seen, batch, block_on, delete, files_below, float, hand_clock, of_host,
-    seen_of, until,
+    ManualMonotonicClock, ManualWallClock, VisibleValues, batch, block_on, delete, float,
+    host_predicate, list_files_recursively, manual_clock, visible_values_in, wait_until,
 };
 use storage::{
-    Engine, EngineConfig, Environment, MonotonicClock, Origin, PolicyChange, TableName,
+    Engine, EngineConfig, Environment, MonotonicClock, PolicyChange, TableName, WriteOrigin,
     WriteRequest,
 };
 
@@ -21,21 +21,21 @@ const DAY: i64 = 24 * HOUR;
 const NOON: i64 = 19_700 * DAY + 12 * HOUR;
 
 /// An engine whose two clocks advance together.
-struct Node {
+struct TestNode {
     engine: Engine,
-    clock: Arc<HandClock>,
-    ticks: Arc<HandTicks>,
+    clock: Arc<ManualWallClock>,
+    monotonic: Arc<ManualMonotonicClock>,
 }
 
-impl Node {
-    fn open(directory: &Path, now_ns: i64, change: impl FnOnce(&mut EngineConfig)) -> Self {
+impl TestNode {
+    fn open(directory: &Path, now_ns: i64, configure: impl FnOnce(&mut EngineConfig)) -> Self {
         let mut config = EngineConfig::in_directory(directory);
         config.flush_age = Duration::from_secs(36_000_000);
-        change(&mut config);
-        let (clock, ticks) = (hand_clock(now_ns), HandTicks::new());
+        configure(&mut config);
+        let (clock, monotonic) = (manual_clock(now_ns), ManualMonotonicClock::new());
         let environment = Environment {
             clock: clock.clone(),
-            monotonic: ticks.clone() as Arc<dyn MonotonicClock>,
+            monotonic: monotonic.clone() as Arc<dyn MonotonicClock>,
             ..Environment::default()
         };
         let engine = Engine::open_with(config, environment).unwrap();
@@ -43,7 +43,7 @@ impl Node {
         Self {
             engine,
             clock,
-            ticks,
+            monotonic,
         }
     }
 
@@ -67,9 +67,9 @@ impl Node {
         self.clock.0.load(Ordering::Relaxed)
     }
 
-    fn pass(&self, ns: i64) {
+    fn advance(&self, ns: i64) {
         self.clock.0.fetch_add(ns, Ordering::Relaxed);
-        self.ticks.pass(Duration::from_nanos(ns as u64));
+        self.monotonic.advance(Duration::from_nanos(ns as u64));
     }
 
     fn write(&self, policy: &str, measurement: &str, host: &str, time: i64) {
@@ -78,17 +78,17 @@ impl Node {
             database: "db".into(),
             policy: Some(policy.into()),
             batch: batch(measurement, &[(host, time, &fields)]),
-            origin: Origin::Local,
+            origin: WriteOrigin::Local,
             returns_stored: false,
             options: Default::default(),
         });
         block_on(written).unwrap();
     }
 
-    fn seen(&self, policy: &str, measurement: &str) -> Seen {
-        seen_of(
+    fn visible_values(&self, policy: &str, measurement: &str) -> VisibleValues {
+        visible_values_in(
             &self.engine,
-            &name(policy, measurement),
+            &table_name(policy, measurement),
             (i64::MIN, i64::MAX),
         )
     }
@@ -103,22 +103,22 @@ impl Node {
     }
 
     /// The number of points that continuous queries see (`all_retained`), or that other queries see.
-    fn rows(&self, policy: &str, measurement: &str, kept: bool) -> usize {
-        let (table, always) = (name(policy, measurement), (i64::MIN, i64::MAX));
-        let view = match kept {
-            true => self.engine.read_view_of_kept(&table, always),
-            false => self.engine.read_view(&table, always),
+    fn rows(&self, policy: &str, measurement: &str, all_retained: bool) -> usize {
+        let (table, all_time) = (table_name(policy, measurement), (i64::MIN, i64::MAX));
+        let view = match all_retained {
+            true => self.engine.read_view_with_expired(&table, all_time),
+            false => self.engine.read_view(&table, all_time),
         };
         let Some(view) = view.unwrap() else {
             return 0;
         };
-        let view = view.of(view.series());
+        let view = view.for_series(view.series());
         let parts = view.rows(&[0]).map(|rows| rows.unwrap().len());
         parts.sum()
     }
 
-    fn series_of(&self, policy: &str, measurement: &str) -> Option<usize> {
-        let table = name(policy, measurement);
+    fn series_count(&self, policy: &str, measurement: &str) -> Option<usize> {
+        let table = table_name(policy, measurement);
         let table = self
             .engine
             .with_schema(|schema| schema.table(&table).cloned());
@@ -126,7 +126,7 @@ impl Node {
     }
 }
 
-fn name(policy: &str, measurement: &str) -> TableName {
+fn table_name(policy: &str, measurement: &str) -> TableName {
     TableName {
         database: "db".into(),
         policy: policy.into(),
@@ -135,9 +135,9 @@ fn name(policy: &str, measurement: &str) -> TableName {
 }
 
 #[test]
-fn files_of_an_hours_policy_reach_back_two_hours_at_most() {
+fn one_hour_policy_retains_at_most_two_hours_of_files() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::open(directory.path(), NOON, |_| {});
+    let node = TestNode::open(directory.path(), NOON, |_| {});
     node.create_policy("hour", HOUR);
     for minute in 0..5 * 60 {
         node.write("hour", "m", "a", node.now());
@@ -145,24 +145,26 @@ fn files_of_an_hours_policy_reach_back_two_hours_at_most() {
             node.engine.flush().unwrap();
             node.engine.expire().unwrap();
             let (earliest, files) = node.files("hour");
-            let reach = node.now() - earliest.unwrap();
-            assert!(reach <= 2 * HOUR, "{} minutes", reach / MINUTE);
+            let oldest_age = node.now() - earliest.unwrap();
+            assert!(oldest_age <= 2 * HOUR, "{} minutes", oldest_age / MINUTE);
             assert!(files <= 13, "{files} files");
-            let seen = node.seen("hour", "m").len();
-            assert_eq!(seen, 61.min(minute + 1), "minute {minute}");
+            let visible_count = node.visible_values("hour", "m").len();
+            assert_eq!(visible_count, 61.min(minute + 1), "minute {minute}");
         }
-        node.pass(MINUTE);
+        node.advance(MINUTE);
     }
     // The same holds for the files on disk.
     let data = directory.path().join("data");
     let (_, files) = node.files("hour");
-    until("old files are gone", || files_below(&data).len() == files);
+    wait_until("old files are gone", || {
+        list_files_recursively(&data).len() == files
+    });
 }
 
 #[test]
-fn a_shorter_policy_takes_effect_at_once_and_a_longer_one_shows_what_is_left() {
+fn policy_duration_change_takes_effect_at_once() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::open(directory.path(), NOON, |config| {
+    let node = TestNode::open(directory.path(), NOON, |config| {
         config.retention.enabled = true;
     });
     node.create_policy("p", 30 * DAY);
@@ -172,31 +174,31 @@ fn a_shorter_policy_takes_effect_at_once_and_a_longer_one_shows_what_is_left() {
     node.engine.flush().unwrap();
     assert_eq!(node.files("p").1, 10);
     node.alter_policy("p", 4 * DAY);
-    assert_eq!(node.seen("p", "m").len(), 5);
-    until("expired files are gone", || node.files("p").1 == 5);
+    assert_eq!(node.visible_values("p", "m").len(), 5);
+    wait_until("expired files are gone", || node.files("p").1 == 5);
     node.alter_policy("p", 2 * DAY);
-    assert_eq!(node.seen("p", "m").len(), 3);
-    until("expired files are gone", || node.files("p").1 == 3);
+    assert_eq!(node.visible_values("p", "m").len(), 3);
+    wait_until("expired files are gone", || node.files("p").1 == 3);
     node.alter_policy("p", 30 * DAY);
-    assert_eq!(node.seen("p", "m").len(), 3);
+    assert_eq!(node.visible_values("p", "m").len(), 3);
 }
 
 #[test]
-fn a_clock_that_jumps_ahead_removes_nothing() {
+fn forward_clock_jump_expires_nothing_until_confirmed() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::open(directory.path(), NOON, |_| {});
+    let node = TestNode::open(directory.path(), NOON, |_| {});
     node.create_policy("p", 7 * DAY);
     node.write("p", "m", "a", node.now());
     node.engine.flush().unwrap();
     node.engine.expire().unwrap();
     node.clock.0.fetch_add(100 * DAY, Ordering::Relaxed);
     node.engine.expire().unwrap();
-    assert!(node.engine.status().clock_doubted);
-    assert_eq!(node.seen("p", "m").len(), 0);
+    assert!(node.engine.status().clock_suspect);
+    assert_eq!(node.visible_values("p", "m").len(), 0);
     node.clock.0.fetch_sub(100 * DAY, Ordering::Relaxed);
     node.engine.expire().unwrap();
-    assert!(!node.engine.status().clock_doubted);
-    assert_eq!(node.seen("p", "m").len(), 1);
+    assert!(!node.engine.status().clock_suspect);
+    assert_eq!(node.visible_values("p", "m").len(), 1);
     // The clock jumps again and stays there, and an operator confirms that it is right.
     node.clock.0.fetch_add(100 * DAY, Ordering::Relaxed);
     node.engine.expire().unwrap();
@@ -207,8 +209,8 @@ fn a_clock_that_jumps_ahead_removes_nothing() {
 }
 
 /// A node with a point in a file of a policy of seven days.
-fn node_with_a_point(directory: &Path) -> Node {
-    let node = Node::open(directory, NOON, |_| {});
+fn node_with_a_point(directory: &Path) -> TestNode {
+    let node = TestNode::open(directory, NOON, |_| {});
     node.create_policy("p", 7 * DAY);
     node.write("p", "m", "a", node.now());
     node.engine.flush().unwrap();
@@ -216,14 +218,14 @@ fn node_with_a_point(directory: &Path) -> Node {
 }
 
 #[test]
-fn start_with_a_wrong_clock_expires_nothing_for_a_day_of_running_time() {
+fn start_with_wrong_clock_suspends_expiry_for_a_day() {
     let directory = tempfile::tempdir().unwrap();
     drop(node_with_a_point(directory.path()));
     let mut now = NOON + 100 * DAY;
     for files in [1, 1, 0] {
-        let node = Node::open(directory.path(), now, |_| {});
+        let node = TestNode::open(directory.path(), now, |_| {});
         node.write("autogen", "other", "a", now);
-        node.pass(8 * HOUR);
+        node.advance(8 * HOUR);
         node.engine.expire().unwrap();
         assert_eq!(node.files("p").1, files);
         now = node.now();
@@ -231,7 +233,7 @@ fn start_with_a_wrong_clock_expires_nothing_for_a_day_of_running_time() {
 }
 
 #[test]
-fn jump_before_the_first_retention_check_expires_nothing() {
+fn jump_before_first_retention_check_expires_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let node = node_with_a_point(directory.path());
     node.clock.0.fetch_add(100 * DAY, Ordering::Relaxed);
@@ -240,153 +242,159 @@ fn jump_before_the_first_retention_check_expires_nothing() {
 }
 
 #[test]
-fn jump_shorter_than_a_plausible_downtime_stays_suspect_after_a_shutdown() {
+fn short_clock_jump_stays_suspect_after_restart() {
     let directory = tempfile::tempdir().unwrap();
     let node = node_with_a_point(directory.path());
     node.alter_policy("p", DAY);
     node.clock.0.fetch_add(5 * DAY, Ordering::Relaxed);
     node.engine.flush().unwrap();
     drop(node);
-    let node = Node::open(directory.path(), NOON + 5 * DAY, |_| {});
+    let node = TestNode::open(directory.path(), NOON + 5 * DAY, |_| {});
     node.engine.expire().unwrap();
     assert_eq!(node.files("p").1, 1);
-    assert!(node.engine.doubts_clock());
+    assert!(node.engine.is_clock_suspect());
 }
 
 #[test]
-fn node_without_writes_for_a_month_trusts_its_clock_after_a_restart() {
+fn idle_node_trusts_its_clock_after_restart() {
     let directory = tempfile::tempdir().unwrap();
     let node = node_with_a_point(directory.path());
-    node.pass(30 * DAY);
+    node.advance(30 * DAY);
     node.engine.flush().unwrap();
     drop(node);
-    let node = Node::open(directory.path(), NOON + 31 * DAY, |_| {});
+    let node = TestNode::open(directory.path(), NOON + 31 * DAY, |_| {});
     node.engine.expire().unwrap();
     assert_eq!(node.files("p").1, 0);
 }
 
 #[test]
-fn series_and_measurements_that_run_empty_are_forgotten_in_their_policy_alone() {
+fn expired_series_and_measurements_are_removed_per_policy() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::open(directory.path(), NOON, |_| {});
+    let node = TestNode::open(directory.path(), NOON, |_| {});
     node.create_policy("day", DAY);
     node.write("autogen", "m", "a", node.now());
     for (measurement, host) in [("m", "a"), ("m", "b"), ("n", "a")] {
         node.write("day", measurement, host, node.now());
     }
     node.engine.flush().unwrap();
-    node.pass(DAY);
+    node.advance(DAY);
     node.write("day", "m", "b", node.now());
     // A write before the engine has noticed that the old points are gone.
-    node.pass(2 * HOUR);
+    node.advance(2 * HOUR);
     node.engine.expire().unwrap();
-    assert_eq!(node.series_of("day", "m"), Some(1));
-    assert_eq!(node.series_of("day", "n"), None);
-    assert_eq!(node.series_of("autogen", "m"), Some(1));
-    assert_eq!(node.seen("autogen", "m").len(), 1);
-    assert_eq!(node.seen("day", "m").len(), 1);
+    assert_eq!(node.series_count("day", "m"), Some(1));
+    assert_eq!(node.series_count("day", "n"), None);
+    assert_eq!(node.series_count("autogen", "m"), Some(1));
+    assert_eq!(node.visible_values("autogen", "m").len(), 1);
+    assert_eq!(node.visible_values("day", "m").len(), 1);
     // The field may have another type now.
     let fields = [("v", crate::common::Value::Int(1))];
     let written = node.engine.write(WriteRequest {
         database: "db".into(),
         policy: Some("day".into()),
         batch: batch("n", &[("a", node.now(), &fields)]),
-        origin: Origin::Local,
+        origin: WriteOrigin::Local,
         returns_stored: false,
         options: Default::default(),
     });
     assert_eq!(block_on(written).unwrap().rows, 1);
     drop(node);
-    let node = Node::open(directory.path(), NOON + DAY + 2 * HOUR, |_| {});
-    assert_eq!(node.series_of("day", "m"), Some(1));
-    assert_eq!(node.series_of("day", "n"), Some(1));
+    let node = TestNode::open(directory.path(), NOON + DAY + 2 * HOUR, |_| {});
+    assert_eq!(node.series_count("day", "m"), Some(1));
+    assert_eq!(node.series_count("day", "n"), Some(1));
 }
 
 /// A file of eight days stays while some of them have expired, but when it is rewritten, the expired points are left
 /// out.
 #[test]
-fn what_has_expired_is_not_written_again() {
+fn compaction_drops_expired_points() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::open(directory.path(), NOON, |config| {
+    let node = TestNode::open(directory.path(), NOON, |config| {
         config.retention.enabled = true;
         config.compaction.enabled = true;
-        config.compaction.rest = Duration::ZERO;
+        config.compaction.idle_time = Duration::ZERO;
     });
     node.create_policy("p", 40 * DAY);
-    const FIRST: i64 = 19_688;
-    for day in FIRST..FIRST + 8 {
+    const FIRST_DAY: i64 = 19_688;
+    for day in FIRST_DAY..FIRST_DAY + 8 {
         for host in ["a", "b"] {
             node.write("p", "m", host, day * DAY);
         }
     }
     node.engine.flush().unwrap();
-    until("eight days are one file", || node.files("p").1 == 1);
-    node.pass((FIRST + 3 + 40) * DAY + HOUR - NOON);
+    wait_until("eight days are one file", || node.files("p").1 == 1);
+    node.advance((FIRST_DAY + 3 + 40) * DAY + HOUR - NOON);
     node.engine.expire().unwrap();
-    assert_eq!(node.files("p"), (Some(FIRST * DAY), 1));
-    assert_eq!(node.seen("p", "m").len(), 2 * 4);
-    delete(&node.engine, "m", &of_host("b"), (i64::MIN, i64::MAX)).unwrap();
+    assert_eq!(node.files("p"), (Some(FIRST_DAY * DAY), 1));
+    assert_eq!(node.visible_values("p", "m").len(), 2 * 4);
+    delete(
+        &node.engine,
+        "m",
+        &host_predicate("b"),
+        (i64::MIN, i64::MAX),
+    )
+    .unwrap();
     node.engine.compact(None).unwrap();
-    assert_eq!(node.files("p"), (Some((FIRST + 3) * DAY), 1));
-    assert_eq!(node.seen("p", "m").len(), 4);
+    assert_eq!(node.files("p"), (Some((FIRST_DAY + 3) * DAY), 1));
+    assert_eq!(node.visible_values("p", "m").len(), 4);
 }
 
 #[test]
-fn continuous_queries_see_all_that_is_kept() {
+fn continuous_queries_see_all_retained_points() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::open(directory.path(), NOON, |_| {});
+    let node = TestNode::open(directory.path(), NOON, |_| {});
     node.create_policy("day", DAY);
     // The first point of a day that is computed after the day has ended.
     node.write("day", "m", "a", NOON);
-    node.pass(DAY + 5 * MINUTE);
-    let rows = |kept: bool| node.rows("day", "m", kept);
+    node.advance(DAY + 5 * MINUTE);
+    let rows = |all_retained: bool| node.rows("day", "m", all_retained);
     assert_eq!((rows(false), rows(true)), (0, 1));
     node.engine.flush().unwrap();
     assert_eq!((rows(false), rows(true)), (0, 1));
-    node.pass(HOUR);
+    node.advance(HOUR);
     assert_eq!((rows(false), rows(true)), (0, 0));
 }
 
 /// A query that is planned in the last moments of a partition reads it after its end.
 #[test]
-fn a_continuous_query_finds_all_that_it_was_planned_for() {
+fn continuous_query_sees_points_it_was_planned_for() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::open(directory.path(), NOON, |_| {});
+    let node = TestNode::open(directory.path(), NOON, |_| {});
     node.create_policy("day", DAY);
     node.write("day", "m", "a", NOON);
     node.engine.flush().unwrap();
-    node.pass(DAY + HOUR - MINUTE / 2);
-    let databases = |schema: &storage::Schema| schema.databases["db"].policies.clone();
-    let policies = node.engine.with_schema(databases);
+    node.advance(DAY + HOUR - MINUTE / 2);
+    let read_policies = |schema: &storage::Schema| schema.databases["db"].policies.clone();
+    let policies = node.engine.with_schema(read_policies);
     let policy = policies.iter().find(|policy| policy.name == "day");
-    assert_eq!(node.engine.kept_since(policy.unwrap()), NOON);
-    node.pass(MINUTE);
+    assert_eq!(node.engine.retained_since(policy.unwrap()), NOON);
+    node.advance(MINUTE);
     node.engine.expire().unwrap();
     assert_eq!(node.rows("day", "m", true), 1);
-    node.pass(2 * MINUTE);
+    node.advance(2 * MINUTE);
     node.engine.expire().unwrap();
     assert_eq!((node.rows("day", "m", true), node.files("day").1), (0, 0));
 }
 
 #[test]
-fn a_damaged_file_keeps_no_other_measurement_from_forgetting_series() {
+fn corrupt_file_does_not_block_series_cleanup_elsewhere() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::open(directory.path(), NOON, |_| {});
+    let node = TestNode::open(directory.path(), NOON, |_| {});
     node.create_policy("day", DAY);
-    for (host, then) in [("a", DAY), ("b", 2 * HOUR)] {
+    for (host, delay) in [("a", DAY), ("b", 2 * HOUR)] {
         for measurement in ["m", "n"] {
             node.write("day", measurement, host, node.now());
         }
         node.engine.flush().unwrap();
-        node.pass(then);
+        node.advance(delay);
     }
-    let table = |schema: &storage::Schema| schema.table(&name("day", "m")).cloned();
+    let table = |schema: &storage::Schema| schema.table(&table_name("day", "m")).cloned();
     let files = node.engine.with_schema(table).unwrap().files();
     let last = files.iter().max_by_key(|file| file.max_time).unwrap();
     let last = directory.path().join("data").join(&last.path);
     std::fs::write(&last, "damaged").unwrap();
     let error = node.engine.expire().unwrap_err().to_string();
     assert!(error.contains(&*last.to_string_lossy()), "{error}");
-    let series = ["m", "n"].map(|measurement| node.series_of("day", measurement));
+    let series = ["m", "n"].map(|measurement| node.series_count("day", measurement));
     assert_eq!(series, [Some(2), Some(1)]);
 }

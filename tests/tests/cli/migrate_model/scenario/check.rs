@@ -38,7 +38,7 @@ impl Scenario {
     }
 
     fn check_nodes(&self, ledger: &Ledger) {
-        self.target.wait_equal();
+        self.target.wait_in_sync();
         let schema = self.target.schema();
         for node in self.target.running() {
             let session = self.target.session(node);
@@ -67,7 +67,7 @@ impl Scenario {
                 session.login = Login { user, password };
                 let expected = ledger.password(user);
                 assert_eq!(
-                    session.logs_in(),
+                    session.can_log_in(),
                     expected == Some(password),
                     "node {node}: login of {user} with {password}; the ledger has {expected:?}"
                 );

@@ -15,7 +15,7 @@ use crate::migrate_model::state::Values;
 const DATABASE: &str = "live";
 const ROLLUP_POLICY: &str = "rollup";
 const SECOND: i64 = 1_000_000_000;
-const DELIVERY_LIMIT: Duration = Duration::from_secs(20);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn now() -> i64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
@@ -85,7 +85,7 @@ impl Scenario {
 
     pub fn write_old_event(&mut self) {
         let event = self.event();
-        self.overlap.push(event.points[0].time);
+        self.overlap_times.push(event.points[0].time);
         self.apply_old(Change::Write(event));
     }
 
@@ -95,9 +95,9 @@ impl Scenario {
         self.target.schema();
         let event = self.event();
         let line = event.points[0].to_string();
-        self.overlap.push(event.points[0].time);
+        self.overlap_times.push(event.points[0].time);
         self.apply_new(Change::Write(event));
-        wait::until(&format!("the delivery of {line}"), DELIVERY_LIMIT, || {
+        wait::until(&format!("the delivery of {line}"), DELIVERY_TIMEOUT, || {
             (self.subscriber.lines_from_nodes().contains(&line)).then_some(())
         });
     }
@@ -122,7 +122,11 @@ impl Scenario {
             sums
         };
         let (expected, actual) = (by_second(&ledger.values), by_second(rollups));
-        let seconds: BTreeSet<i64> = self.overlap.iter().map(|time| time / SECOND).collect();
+        let seconds: BTreeSet<i64> = self
+            .overlap_times
+            .iter()
+            .map(|time| time / SECOND)
+            .collect();
         let sums = (seconds.iter()).map(|second| (second, expected[second], actual.get(second)));
         sums.filter(|(_, expected, actual)| Some(expected) != *actual)
             .map(|(second, expected, actual)| {

@@ -9,7 +9,7 @@ mod operator;
 use std::time::{Duration, Instant};
 
 use process_tests::InfluxDb;
-use process_tests::fault_proxy::{FaultProxy, Way};
+use process_tests::fault_proxy::{FaultProxy, LinkFaults};
 use tempfile::TempDir;
 
 use crate::migrate_model::change::{AUTOGEN, Change, UserChange};
@@ -41,7 +41,7 @@ struct Scenario {
     old_changes: Vec<Change>,
     new_changes: Vec<Change>,
     /// The times of the events that were written after the migration opened.
-    overlap: Vec<i64>,
+    overlap_times: Vec<i64>,
     backups: TempDir,
     /// A backup that no run has read yet, and that is newer than the source of the last run.
     unread_backup: Option<Backup>,
@@ -75,9 +75,9 @@ impl Drop for History {
 
 pub fn run(seed: u64) {
     let mut scenario = Scenario::start(seed);
-    scenario.fill_old();
-    scenario.fill_new();
-    scenario.open();
+    scenario.populate_old();
+    scenario.populate_new();
+    scenario.open_migration();
     for _ in 0..STEPS {
         scenario.step();
     }
@@ -113,7 +113,7 @@ impl Scenario {
             subscriber: Subscriber::start(),
             old_changes: Vec::new(),
             new_changes: Vec::new(),
-            overlap: Vec::new(),
+            overlap_times: Vec::new(),
             backups: TempDir::with_prefix("backups-").unwrap(),
             unread_backup: None,
             first_backup: None,
@@ -138,7 +138,7 @@ impl Scenario {
     }
 
     fn start_nodes(&mut self) {
-        if !self.target.is_complete() {
+        if !self.target.all_running() {
             self.history.record("start the stopped node");
             self.target.start_all();
         }
@@ -152,7 +152,7 @@ impl Scenario {
 
     fn apply_new(&mut self, change: Change) {
         let result = self.try_apply_new(change);
-        result.unwrap_or_else(|refusal| panic!("the node refused a change: {refusal}"));
+        result.unwrap_or_else(|error| panic!("the node refused a change: {error}"));
     }
 
     fn try_apply_new(&mut self, change: Change) -> Result<(), String> {
@@ -163,7 +163,7 @@ impl Scenario {
         Ok(())
     }
 
-    fn fill_old(&mut self) {
+    fn populate_old(&mut self) {
         self.apply_old(create_admin(OLD_ADMIN));
         for database in &DATABASES[..2] {
             self.apply_old(create_database(database));
@@ -186,7 +186,7 @@ impl Scenario {
     }
 
     /// What clients do before the migration opens. They delete nothing, because that would not hide the old points.
-    fn fill_new(&mut self) {
+    fn populate_new(&mut self) {
         self.new_changes.push(create_admin(target::ADMIN));
         if self.generator.one_in(3) {
             let database = self.generator.pick(&DATABASES);
@@ -238,7 +238,7 @@ impl Scenario {
         if let Some(password) = old.password(user) {
             let mut session = self.target.session(node);
             session.login = Login { user, password };
-            let accepted = session.logs_in();
+            let accepted = session.can_log_in();
             (self.history).record(format!("node {node}: login {user}:{password}: {accepted}"));
         }
     }
@@ -248,7 +248,7 @@ impl Scenario {
         match self.generator.random.below(4) {
             0 | 1 => {
                 self.history.record("hold copies back");
-                proxy.set(Way::CUT, Way::default());
+                proxy.set(LinkFaults::BLOCKED, LinkFaults::default());
             }
             2 => {
                 self.history.record("deliver the copies that wait");
@@ -263,17 +263,17 @@ impl Scenario {
     }
 
     fn stop_or_start_node(&mut self) {
-        if !self.target.is_complete() {
+        if !self.target.all_running() {
             return self.start_nodes();
         }
-        self.stop_a_node();
+        self.stop_random_node();
         for _ in 0..3 {
             self.change_old();
         }
     }
 
     /// At most one node is stopped at a time, so that a cluster keeps its majority.
-    fn stop_a_node(&mut self) {
+    fn stop_random_node(&mut self) {
         self.start_nodes();
         let (node, kill) = (self.any_node(), self.generator.one_in(2));
         let signal = if kill { "SIGKILL" } else { "SIGTERM" };

@@ -10,7 +10,7 @@ use process_tests::wait;
 
 use super::live::{current_second, wait_for_next_second};
 use super::{OLD_ADMIN, Scenario};
-use crate::migrate_model::session::Outcome;
+use crate::migrate_model::session::CommandOutcome;
 
 #[derive(Debug, Clone)]
 pub struct Backup {
@@ -22,7 +22,7 @@ pub struct Backup {
 
 impl Scenario {
     /// The first step. Whether a killed one has opened the migration is unknown, so clients wait until one is complete.
-    pub fn open(&mut self) {
+    pub fn open_migration(&mut self) {
         if !self.generator.one_in(4) {
             return self.subscribe();
         }
@@ -70,14 +70,14 @@ impl Scenario {
         }
         let backup = self.unread_backup.take().unwrap();
         let source = backup.path.to_str().unwrap();
-        if self.kill_run_and_give_up(source, &[]) {
+        if self.maybe_abort_run(source, &[]) {
             return;
         }
-        let mut outcome = self.run_beside_clients(source, &[]).0;
+        let mut outcome = self.run_with_concurrent_clients(source, &[]).0;
         // A backup cannot tell a shard that deletes have emptied from one that was left out.
         let option = "--missing-shards-are-empty";
         if outcome.status == Some(3) && outcome.text.contains(option) {
-            outcome = self.run_beside_clients(source, &[option]).0;
+            outcome = self.run_with_concurrent_clients(source, &[option]).0;
         }
         if outcome.status != Some(3) || !outcome.text.contains("the backup may not contain all") {
             outcome.assert_success();
@@ -95,11 +95,11 @@ impl Scenario {
         } else {
             &[]
         };
-        if self.kill_run_and_give_up(&url, options) {
+        if self.maybe_abort_run(&url, options) {
             return;
         }
         self.last_source_second = current_second();
-        let (outcome, _) = self.run_beside_clients(&url, options);
+        let (outcome, _) = self.run_with_concurrent_clients(&url, options);
         // Passwords are only in the files, so a user can be missing.
         if skips_users || outcome.status != Some(3) {
             outcome.assert_success();
@@ -123,20 +123,20 @@ impl Scenario {
             self.kill_run(source, &[]);
             self.change_new();
         }
-        let (outcome, state) = self.run_beside_clients(source, &[]);
+        let (outcome, state) = self.run_with_concurrent_clients(source, &[]);
         outcome.assert_success();
         for _ in 0..self.generator.random.below(3) {
             self.change_new();
         }
         self.write_new_event();
         if self.generator.one_in(3) {
-            self.stop_a_node();
+            self.stop_random_node();
         }
         self.start_nodes();
         // The continuous query computes only intervals that are over.
         wait_for_next_second();
         if self.generator.one_in(2) {
-            self.target.wait_equal();
+            self.target.wait_in_sync();
             let arguments = ["migrate", "verify", "--allow-client-changes"];
             let mut verify = self.command(&arguments, source);
             self.execute(&mut verify).assert_success();
@@ -172,15 +172,19 @@ impl Scenario {
         self.history.record(arguments.join(" "));
     }
 
-    fn execute(&mut self, command: &mut Command) -> Outcome {
+    fn execute(&mut self, command: &mut Command) -> CommandOutcome {
         self.record_command(command);
-        let outcome = Outcome::from_run(command);
+        let outcome = CommandOutcome::from_run(command);
         self.history.record(format!("exit {:?}", outcome.status));
         outcome
     }
 
     /// A complete run, during which clients write and delete on the new side.
-    fn run_beside_clients(&mut self, source: &str, options: &[&str]) -> (Outcome, String) {
+    fn run_with_concurrent_clients(
+        &mut self,
+        source: &str,
+        options: &[&str],
+    ) -> (CommandOutcome, String) {
         let (mut command, state) = self.run_command(source, options);
         let schema = self.target.schema();
         let changes: Vec<_> = (0..self.generator.random.below(5))
@@ -189,28 +193,28 @@ impl Scenario {
         let interval = self.last_run_time / (changes.len() as u32 + 1);
         self.record_command(&command);
         let start = Instant::now();
-        let running = thread::spawn(move || Outcome::from_run(&mut command));
+        let run_thread = thread::spawn(move || CommandOutcome::from_run(&mut command));
         for change in changes {
-            wait::within(interval, || running.is_finished().then_some(()));
-            if let Err(refusal) = self.try_apply_new(change) {
+            wait::within(interval, || run_thread.is_finished().then_some(()));
+            if let Err(error) = self.try_apply_new(change) {
                 // The run may have dropped the database or policy.
-                assert!(refusal.contains("not found"), "{refusal}");
-                self.history.record(format!("refused: {refusal}"));
+                assert!(error.contains("not found"), "{error}");
+                self.history.record(format!("refused: {error}"));
             }
         }
-        let outcome = running.join().unwrap();
+        let outcome = run_thread.join().unwrap();
         self.last_run_time = start.elapsed();
         self.history.record(format!("exit {:?}", outcome.status));
         (outcome, state)
     }
 
     /// Sometimes kills a run; returns true if the operator does not repeat it.
-    fn kill_run_and_give_up(&mut self, source: &str, options: &[&str]) -> bool {
-        let kills = self.generator.one_in(2);
-        if kills {
+    fn maybe_abort_run(&mut self, source: &str, options: &[&str]) -> bool {
+        let should_kill = self.generator.one_in(2);
+        if should_kill {
             self.kill_run(source, options);
         }
-        kills && self.generator.one_in(2)
+        should_kill && self.generator.one_in(2)
     }
 
     fn kill_run(&mut self, source: &str, options: &[&str]) {

@@ -6,20 +6,20 @@ use std::path::Path;
 
 use bytes::Bytes;
 use chrono::{DateTime, NaiveDate, Utc};
-use client::connection::{Session, encode_parameter};
-use client::output::Failed;
+use client::connection::{HttpSession, encode_parameter};
+use client::output::CommandError;
 use export_formats::{NO_POINTS, PARTITION_KEYS};
 use hyper::Method;
 use percent_encoding::percent_decode_str;
 
-use crate::export::LIMIT;
+use crate::export::EXPORT_TIMEOUT;
 
 pub const FILE_NAME: &str = "points.parquet";
 const DAY_NS: i64 = 86_400_000_000_000;
 /// The last bytes of a Parquet file.
 const MAGIC: &[u8] = b"PAR1";
 /// The characters that Hive percent-encodes in directory names, in addition to control characters.
-const ESCAPED: &str = "\"#%'*/:=?\\{[]^";
+const ESCAPED_CHARS: &str = "\"#%'*/:=?\\{[]^";
 
 /// Identifies a file of a copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,11 +36,11 @@ pub fn directory_key(names: &[&str]) -> String {
     let mut key = String::new();
     for (partition_key, name) in PARTITION_KEYS.iter().zip(names) {
         key.extend([partition_key, "="]);
-        for letter in name.chars() {
-            if letter.is_ascii_control() || ESCAPED.contains(letter) {
-                key.push_str(&format!("%{:02X}", u32::from(letter)));
+        for character in name.chars() {
+            if character.is_ascii_control() || ESCAPED_CHARS.contains(character) {
+                key.push_str(&format!("%{:02X}", u32::from(character)));
             } else {
-                key.push(letter);
+                key.push(character);
             }
         }
         key.push('/');
@@ -94,31 +94,31 @@ impl DayFile {
     /// Saves the day's points to a path. Returns the size of the file, or 0 if there are no points.
     pub fn download(
         &self,
-        session: &mut Session,
+        session: &mut HttpSession,
         timestamps: &str,
-        to: &Path,
-    ) -> Result<u64, Failed> {
-        let request = self.request(timestamps);
-        let reply = session.send(Method::GET, &request, "", Bytes::new(), LIMIT)?;
-        let body = session.accepted(reply)?;
-        let mut out = BufWriter::new(File::create(to)?);
-        let (mut length, mut end) = (0, Vec::new());
-        session.read(body, &mut |bytes| {
+        destination: &Path,
+    ) -> Result<u64, CommandError> {
+        let request = self.request_path(timestamps);
+        let response = session.send(Method::GET, &request, "", Bytes::new(), EXPORT_TIMEOUT)?;
+        let body = session.check_status(response)?;
+        let mut out = BufWriter::new(File::create(destination)?);
+        let (mut length, mut tail) = (0, Vec::new());
+        session.read_body(body, &mut |bytes| {
             length += bytes.len() as u64;
-            end.extend_from_slice(&bytes[bytes.len().saturating_sub(MAGIC.len())..]);
-            let excess = end.len().saturating_sub(MAGIC.len());
-            end.drain(..excess);
+            tail.extend_from_slice(&bytes[bytes.len().saturating_sub(MAGIC.len())..]);
+            let excess = tail.len().saturating_sub(MAGIC.len());
+            tail.drain(..excess);
             out.write_all(bytes)
         })?;
         out.flush()?;
-        match end.as_slice() {
+        match tail.as_slice() {
             MAGIC => Ok(length),
-            _ if length == NO_POINTS.len() as u64 && NO_POINTS.ends_with(&end) => Ok(0),
+            _ if length == NO_POINTS.len() as u64 && NO_POINTS.ends_with(&tail) => Ok(0),
             _ => Err("the node aborted the export; see its log for the reason".into()),
         }
     }
 
-    fn request(&self, timestamps: &str) -> String {
+    fn request_path(&self, timestamps: &str) -> String {
         let mut path = format!(
             "/api/v1/export?format=parquet&partitioned=true&db={}&rp={}&measurement={}&timestamps={timestamps}",
             encode_parameter(&self.database),

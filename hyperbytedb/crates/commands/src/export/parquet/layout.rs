@@ -13,7 +13,7 @@ use export_formats::{ColumnSource, ColumnType, ExportColumn, TakenNames};
 
 /// The columns that the files of a measurement may have.
 #[derive(Debug)]
-pub struct Layout {
+pub struct ColumnLayout {
     /// The columns of a file that the node writes now.
     current: Vec<ExportColumn>,
     /// The main column of each tag and field.
@@ -24,7 +24,7 @@ pub struct Layout {
     case_variants: Vec<Vec<String>>,
 }
 
-impl Layout {
+impl ColumnLayout {
     /// `files` has the columns of the existing files, from the oldest day to the newest.
     pub fn new<'a>(
         current: Vec<ExportColumn>,
@@ -36,7 +36,7 @@ impl Layout {
             newest.insert(&column.source, column);
             all_types.insert((&column.source, column.column_type));
         }
-        let mut taken = TakenNames::new(current.iter().map(|column| column.name.as_str()));
+        let mut used_names = TakenNames::new(current.iter().map(|column| column.name.as_str()));
         let mut main: BTreeMap<_, _> = current
             .iter()
             .map(|column| (column.source.clone(), column.clone()))
@@ -45,9 +45,9 @@ impl Layout {
         let (named, displaced): (Vec<_>, Vec<_>) = newest
             .into_values()
             .cloned()
-            .partition(|column| taken.take(&column.name));
+            .partition(|column| used_names.take(&column.name));
         let renamed = displaced.into_iter().map(|column| ExportColumn {
-            name: taken.take_unique(column.source.prefixed_name()),
+            name: used_names.take_unique(column.source.prefixed_name()),
             ..column
         });
         let remaining = named.into_iter().chain(renamed);
@@ -56,7 +56,8 @@ impl Layout {
         for (source, column_type) in all_types {
             // Every row needs its time in `time`.
             if *source != ColumnSource::Time && main[source].column_type != column_type {
-                let name = taken.take_unique(format!("{}_{}", source.key(), column_type.name()));
+                let name =
+                    used_names.take_unique(format!("{}_{}", source.key(), column_type.name()));
                 fallback_names.insert((source.clone(), column_type), name);
             }
         }
@@ -168,7 +169,7 @@ mod tests {
     #[test]
     fn dropped_field_keeps_type_of_newest_file() {
         let (old, new) = ([field("v", "v", Integer)], [field("v", "v", Float)]);
-        let layout = Layout::new(Vec::new(), [&old[..], &new[..]].into_iter());
+        let layout = ColumnLayout::new(Vec::new(), [&old[..], &new[..]].into_iter());
         assert!(!layout.fits(&old));
         assert!(layout.fits(&new));
         assert!(layout.fits(&[field("v_integer", "v", Integer)]));
@@ -177,14 +178,14 @@ mod tests {
     #[test]
     fn dropped_field_keeps_its_column_name() {
         let file = [field("field_v", "v", Float)];
-        assert!(Layout::new(Vec::new(), [&file[..]].into_iter()).fits(&file));
+        assert!(ColumnLayout::new(Vec::new(), [&file[..]].into_iter()).fits(&file));
     }
 
     #[test]
     fn fallback_column_yields_to_new_field_of_its_name() {
         let file = [field("v_float", "v", Float)];
         let current = vec![field("v", "v", Integer), field("v_float", "v_float", Float)];
-        let layout = Layout::new(current, [&file[..]].into_iter());
+        let layout = ColumnLayout::new(current, [&file[..]].into_iter());
         assert!(!layout.fits(&file));
         assert_eq!(layout.fallback_column(&file[0]).unwrap().name, "v_float_");
     }
@@ -192,13 +193,13 @@ mod tests {
     #[test]
     fn file_with_one_of_two_case_variants_does_not_fit() {
         let current = vec![field("V", "V", Float), field("v", "v", Float)];
-        let layout = Layout::new(current.clone(), std::iter::empty());
+        let layout = ColumnLayout::new(current.clone(), std::iter::empty());
         assert!(layout.fits(&current));
         assert!(!layout.fits(&current[1..]));
     }
 
     #[test]
-    fn columns_of_old_file_are_inferred_from_order_and_current_fields() {
+    fn legacy_file_columns_are_inferred_from_order() {
         let string = ColumnType::String;
         let file = [
             ("time", Microseconds),

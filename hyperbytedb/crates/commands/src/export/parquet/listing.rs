@@ -14,7 +14,8 @@ pub struct NodeListing {
     pub created: u64,
     pub days: Vec<ListedDay>,
     /// The first date with points that are kept, by policy.
-    pub kept_since: BTreeMap<String, Option<String>>,
+    #[serde(rename = "kept_since")]
+    pub retained_since: BTreeMap<String, Option<String>>,
     /// Nodes of earlier versions do not send it.
     #[serde(default)]
     pub measurements: Vec<MeasurementColumns>,
@@ -52,12 +53,13 @@ impl NodeListing {
     pub fn expired_before_drop(
         &self,
         policy: &str,
-        seen: PolicyLifetime,
+        recorded: PolicyLifetime,
         now_ns: i64,
     ) -> Option<i64> {
         let current = self.policies.get(policy);
-        let is_dropped = current.is_none_or(|current| current.created != seen.created);
-        (is_dropped && seen.duration_ns > 0).then(|| now_ns.saturating_sub(seen.duration_ns))
+        let is_dropped = current.is_none_or(|current| current.created != recorded.created);
+        (is_dropped && recorded.duration_ns > 0)
+            .then(|| now_ns.saturating_sub(recorded.duration_ns))
     }
 
     /// The time before which points of a policy may have expired, in nanoseconds.
@@ -65,7 +67,7 @@ impl NodeListing {
         if let Some(by_policy) = &self.expired_before {
             return by_policy.get(policy).copied();
         }
-        let (_, end) = day_range(self.kept_since.get(policy)?.as_ref()?);
+        let (_, end) = day_range(self.retained_since.get(policy)?.as_ref()?);
         Some(end)
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the columns of an exported file, and rewrites a file so that it fits a [`Layout`].
+//! Reads the columns of an exported file, and rewrites a file so that it fits a [`ColumnLayout`].
 //!
 //! Only days that the node no longer has are rewritten this way. Such a file is the only copy of its points, so no value
 //! may change: a column is converted only if every value can be converted back.
@@ -18,7 +18,7 @@ use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::errors::ParquetError;
 
-use super::layout::{Layout, infer_columns};
+use super::layout::{ColumnLayout, infer_columns};
 
 /// A file that cannot be read or rewritten.
 #[derive(Debug, thiserror::Error)]
@@ -50,7 +50,7 @@ pub struct RewrittenFile {
 /// have two such columns, of which each row uses one.
 type ColumnMapping = (ExportColumn, Vec<usize>);
 
-pub fn open(path: &Path) -> Result<ParquetRecordBatchReaderBuilder<File>, RewriteError> {
+pub fn open_reader(path: &Path) -> Result<ParquetRecordBatchReaderBuilder<File>, RewriteError> {
     Ok(ParquetRecordBatchReaderBuilder::try_new(File::open(path)?)?)
 }
 
@@ -59,7 +59,7 @@ pub fn read_columns(
     path: &Path,
     current: &[ExportColumn],
 ) -> Result<Vec<ExportColumn>, RewriteError> {
-    let schema = open(path)?.schema().clone();
+    let schema = open_reader(path)?.schema().clone();
     let mut stored = Vec::new();
     for field in schema.fields() {
         let column_type = ColumnType::from_data_type(field.data_type())
@@ -67,21 +67,21 @@ pub fn read_columns(
         stored.push((field.name().clone(), column_type));
     }
     let description = schema.metadata().get(COLUMNS_METADATA_KEY);
-    let described = description.and_then(|json| serde_json::from_str(json).ok());
+    let declared = description.and_then(|json| serde_json::from_str(json).ok());
     // Another program may have changed the columns and kept the metadata.
     let is_accurate = |columns: &Vec<ExportColumn>| {
-        let described = columns.iter().map(|c| (c.name.clone(), c.column_type));
-        described.eq(stored.iter().cloned())
+        let declared = columns.iter().map(|c| (c.name.clone(), c.column_type));
+        declared.eq(stored.iter().cloned())
     };
-    let described = described.filter(is_accurate);
-    Ok(described.unwrap_or_else(|| infer_columns(&stored, current)))
+    let declared = declared.filter(is_accurate);
+    Ok(declared.unwrap_or_else(|| infer_columns(&stored, current)))
 }
 
 /// Writes the rows of the file `from`, which has these `columns`, to `to` with the columns of the layout.
 pub fn rewrite(
     from: &Path,
     columns: &[ExportColumn],
-    layout: &Layout,
+    layout: &ColumnLayout,
     to: &Path,
 ) -> Result<RewrittenFile, RewriteError> {
     let (mappings, new_fallbacks) = map_columns(from, columns, layout)?;
@@ -89,14 +89,14 @@ pub fn rewrite(
     let schema = Arc::new(arrow_schema(&new_columns));
     let file = File::create(to)?;
     let mut writer = ArrowWriter::try_new(file, schema.clone(), Some(writer_properties()))?;
-    for batch in open(from)?.build()? {
+    for batch in open_reader(from)?.build()? {
         let batch = batch?;
         let arrays = mappings.iter().map(|(column, indices)| {
             let mut values = new_null_array(&column.column_type.data_type(), batch.num_rows());
             for index in indices {
                 let converted = convert_exactly(batch.column(*index), column.column_type)
                     .ok_or_else(|| ArrowError::CastError(format!("{} has changed", column.name)))?;
-                values = storage::or_else(&converted, &values)?;
+                values = storage::coalesce(&converted, &values)?;
             }
             Ok::<_, ArrowError>(values)
         });
@@ -114,14 +114,14 @@ pub fn rewrite(
 fn map_columns(
     path: &Path,
     columns: &[ExportColumn],
-    layout: &Layout,
+    layout: &ColumnLayout,
 ) -> Result<(Vec<ColumnMapping>, Vec<ExportColumn>), RewriteError> {
     let mut has_values = vec![false; columns.len()];
     let mut targets: Vec<_> = columns
         .iter()
         .map(|column| layout.main_column(&column.source))
         .collect();
-    for batch in open(path)?.build()? {
+    for batch in open_reader(path)?.build()? {
         let batch = batch?;
         let states = has_values.iter_mut().zip(&mut targets);
         for (values, (has_values, target)) in batch.columns().iter().zip(states) {

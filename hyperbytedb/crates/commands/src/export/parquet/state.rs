@@ -4,19 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::rc::Rc;
 
-use client::output::Failed;
+use client::output::CommandError;
 use export_formats::{ExportColumn, PolicyLifetime};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::day::DayFile;
-use crate::store::Store;
+use crate::store::FileStore;
 
 /// Other programs ignore files with this prefix.
 const STATE_KEY: &str = "_export.json";
 
 /// The contents of an export location.
 #[derive(Default, Serialize, Deserialize)]
-pub struct CopyState {
+pub struct ExportState {
     /// The `--timestamps` of the last export. Only earlier versions read it, and they require it.
     pub timestamps: String,
     /// The exported days by key, with the state of their points at the time; empty if it is unknown.
@@ -50,8 +50,8 @@ struct FileGroup {
     files: Vec<String>,
 }
 
-impl CopyState {
-    pub fn read(store: &Store) -> Result<Self, Failed> {
+impl ExportState {
+    pub fn read(store: &FileStore) -> Result<Self, CommandError> {
         let Some(text) = store.read(STATE_KEY)? else {
             return Ok(Self::default());
         };
@@ -61,14 +61,14 @@ impl CopyState {
     }
 
     /// Records that the points of a file before a time may have expired. This holds even if the policy changes later.
-    pub fn note_expiry(&mut self, file: &DayFile, before_ns: i64) {
+    pub fn record_expiry(&mut self, file: &DayFile, before_ns: i64) {
         let (key, (start, end)) = (file.key(), file.time_range());
         if before_ns >= end || self.expired.contains(&key) {
             self.partly_expired.remove(&key);
             self.expired.insert(key);
         } else if before_ns > start {
-            let known = self.partly_expired.entry(key).or_insert(before_ns);
-            *known = before_ns.max(*known);
+            let cutoff = self.partly_expired.entry(key).or_insert(before_ns);
+            *cutoff = before_ns.max(*cutoff);
         }
     }
 
@@ -86,7 +86,7 @@ impl CopyState {
         self.columns.retain(keep);
     }
 
-    pub fn write(&self, store: &Store) -> Result<(), Failed> {
+    pub fn write(&self, store: &FileStore) -> Result<(), CommandError> {
         store.put(STATE_KEY, &mut |path| {
             fs::write(path, serde_json::to_vec(self)?)?;
             Ok(true)
@@ -100,7 +100,7 @@ impl FileColumns {
     }
 
     pub fn insert(&mut self, key: &str, columns: &[ExportColumn]) {
-        let shared = self.share(columns);
+        let shared = self.intern(columns);
         self.by_key.insert(key.to_string(), shared);
     }
 
@@ -113,7 +113,7 @@ impl FileColumns {
     }
 
     /// The files below a directory, whose key ends with a slash, in the order of their keys.
-    pub fn below<'a>(
+    pub fn in_directory<'a>(
         &'a self,
         directory: &'a str,
     ) -> impl Iterator<Item = (&'a String, &'a [ExportColumn])> {
@@ -123,7 +123,7 @@ impl FileColumns {
             .map(|(key, columns)| (key, columns.as_ref()))
     }
 
-    fn share(&mut self, columns: &[ExportColumn]) -> Rc<[ExportColumn]> {
+    fn intern(&mut self, columns: &[ExportColumn]) -> Rc<[ExportColumn]> {
         if let Some(shared) = self.distinct.get(columns) {
             return shared.clone();
         }
@@ -148,12 +148,14 @@ impl Serialize for FileColumns {
 
 impl<'de> Deserialize<'de> for FileColumns {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut all = Self::default();
+        let mut file_columns = Self::default();
         for group in Vec::<FileGroup>::deserialize(deserializer)? {
-            let shared = all.share(&group.columns);
+            let shared = file_columns.intern(&group.columns);
             let files = group.files.into_iter();
-            all.by_key.extend(files.map(|key| (key, shared.clone())));
+            file_columns
+                .by_key
+                .extend(files.map(|key| (key, shared.clone())));
         }
-        Ok(all)
+        Ok(file_columns)
     }
 }

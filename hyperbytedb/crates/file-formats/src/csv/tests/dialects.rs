@@ -4,11 +4,11 @@ use super::*;
 
 #[track_caller]
 fn convert(text: &str) -> String {
-    lines(text, &options(""))
+    import_lines(text, &options(""))
 }
 
 #[test]
-fn influxdb_1_tags_are_read_with_and_without_escapes() {
+fn influxdb_1_tags_parse_with_and_without_escapes() {
     for (cell, tags) in [
         (r"room=living\ room", r"room=living\ room"),
         (r"a\=b=c\,d\=e,f=g\h", r"a\=b=c\,d\=e,f=g\h"),
@@ -23,7 +23,7 @@ fn influxdb_1_tags_are_read_with_and_without_escapes() {
             format!("cpu,{tags} v=1.234 {NOON}\ncpu w=\"x \" {NOON}\n")
         );
     }
-    assert_refused(
+    assert_rejected(
         &format!("name,time,h,v\nm,{NOON},a,1\n"),
         &options(""),
         "--tags 'h'",
@@ -31,7 +31,7 @@ fn influxdb_1_tags_are_read_with_and_without_escapes() {
 }
 
 #[test]
-fn query_output_keeps_strings_that_look_like_null() {
+fn query_output_keeps_null_like_strings() {
     let text = "# a\\,b,h=a\ntime,v,s\n2026-01-31T12:00:00Z,1.5,-\n# n,h=b\ntime,r,s,t\n2026-01-31T12:00:00Z,\"\",\"-\", x\n";
     assert_eq!(
         convert(text),
@@ -43,24 +43,24 @@ fn query_output_keeps_strings_that_look_like_null() {
 fn measurement_option_renames_but_does_not_merge() {
     let text = format!("name,tags,time,v\na,,{NOON},1\n");
     assert_eq!(
-        lines(&text, &options("measurement x")),
+        import_lines(&text, &options("measurement x")),
         format!("x v=1 {NOON}\n")
     );
     let text = format!("{text}b,,{NOON},2\n");
-    assert_refused(&text, &options("measurement x"), "would merge");
-    assert_refused(
+    assert_rejected(&text, &options("measurement x"), "would merge");
+    assert_rejected(
         "name,time,v\nBoiler,2026-01-31,1\n",
         &options("measurement x"),
         "--tags 'name'",
     );
     assert_eq!(
-        lines(&text, &options("measurement x; tags name")),
+        import_lines(&text, &options("measurement x; tags name")),
         format!("x,name=a v=1 {NOON}\nx,name=b v=2 {NOON}\n")
     );
 }
 
 #[test]
-fn flux_result_keeps_its_types_tags_and_strings() {
+fn flux_result_keeps_types_tags_and_strings() {
     let text = "#datatype,string,long,dateTime:RFC3339,dateTime:RFC3339,unsignedLong,string,string,string,string\r\n\
         #group,false,false,true,false,false,true,true,true,true\r\n\
         #default,_result,,,,,,,,\r\n\
@@ -75,12 +75,12 @@ fn flux_result_keeps_its_types_tags_and_strings() {
         convert(text),
         format!("m,result=ok,table=t1 n=18446744073709551615u {NOON}\nm s=\" 007 \" {NOON}\n")
     );
-    let as_float = lines(text, &options("types n=float"));
+    let as_float = import_lines(text, &options("types n=float"));
     assert!(as_float.contains(" n=18446744073709552000 "), "{as_float}");
 }
 
 #[test]
-fn flux_result_without_annotations_follows_each_header() {
+fn unannotated_flux_result_follows_each_header() {
     let text = ",result,table,_time,_value,_field,_measurement,host\n,_result,0,2026-01-31T12:00:00Z,1,v,m,a\n\n\
         ,result,table,_time,_value,_field,_measurement,room,site\n,_result,1,2026-01-31T12:00:00Z,2,v,m,b,c\n";
     assert_eq!(
@@ -90,7 +90,7 @@ fn flux_result_without_annotations_follows_each_header() {
 }
 
 #[test]
-fn pivoted_flux_result_has_a_field_in_each_column() {
+fn pivoted_flux_result_maps_columns_to_fields() {
     let table =
         ",result,table,_time,_measurement,host,n,v\n,_result,0,2026-01-31T12:00:00Z,cpu,a,1,2.5\n";
     let annotated = format!(
@@ -100,15 +100,15 @@ fn pivoted_flux_result_has_a_field_in_each_column() {
         convert(&annotated),
         format!("cpu,host=a n=1i,v=2.5 {NOON}\n")
     );
-    assert_refused(table, &options(""), "--tags 'host'");
+    assert_rejected(table, &options(""), "--tags 'host'");
     assert_eq!(
-        lines(table, &options("tags host")),
+        import_lines(table, &options("tags host")),
         format!("cpu,host=a n=1,v=2.5 {NOON}\n")
     );
 }
 
 #[test]
-fn annotations_of_influx_write_take_effect() {
+fn influx_write_annotations_take_effect() {
     for (text, expected) in [
         (
             "#datatype measurement,double,dateTime:2006-01-02 15:04\n#timezone -0500\n#constant tag,site,north\nm,v,time\nheat,1.5,2026-01-31 07:00\n",
@@ -133,7 +133,7 @@ fn annotations_of_influx_write_take_effect() {
         ),
     ] {
         assert_eq!(
-            lines(text, &options("tags")),
+            import_lines(text, &options("tags")),
             format!("{expected} {NOON}\n"),
             "{text}"
         );
@@ -141,7 +141,7 @@ fn annotations_of_influx_write_take_effect() {
 }
 
 #[test]
-fn constant_applies_until_it_is_replaced_or_the_table_ends() {
+fn constant_applies_until_replaced_or_table_ends() {
     let text = "#constant tag,site,a\n#datatype double,time\nv,t\n1,1\n#constant tag,site,b\n2,2\n\
         #constant tag,room,c\n#datatype time,long\nt,n\n3,3\n";
     assert_eq!(
@@ -151,8 +151,8 @@ fn constant_applies_until_it_is_replaced_or_the_table_ends() {
 }
 
 #[test]
-fn annotation_that_cannot_take_effect_is_refused() {
-    for (annotations, given, advice) in [
+fn invalid_annotation_is_rejected() {
+    for (annotations, flags, advice) in [
         (
             "#datatype double,time\n#unit kW,s",
             "",
@@ -180,9 +180,9 @@ fn annotation_that_cannot_take_effect_is_refused() {
             "--precision s or --precision ns",
         ),
     ] {
-        assert_refused(
+        assert_rejected(
             &format!("{annotations}\nv,t\n1,1769860800\n"),
-            &options(given),
+            &options(flags),
             advice,
         );
     }
@@ -196,7 +196,7 @@ fn annotation_that_cannot_take_effect_is_refused() {
 }
 
 #[test]
-fn concatenations_that_double_each_other_are_refused() {
+fn exponential_concat_is_rejected() {
     let concat = |n: u32| format!("#concat string,c{},${{c{n}}}${{c{n}}}\n", n + 1);
     let annotations: String = (0..25).map(concat).collect();
     let text = format!("{annotations}c0|string,t|time\nx,1\n");
@@ -205,7 +205,7 @@ fn concatenations_that_double_each_other_are_refused() {
 }
 
 #[test]
-fn second_typed_header_with_a_layout_names_the_rows_below_it() {
+fn second_typed_header_applies_to_following_rows() {
     let text = "a|double,b|double,t|dateTime:2006-01-02 15\n1,2,2026-01-31 12\n\
         b|double,a|double,t|dateTime:2006-01-02 15\n3,4,2026-01-31 13\n";
     assert_eq!(
@@ -215,7 +215,7 @@ fn second_typed_header_with_a_layout_names_the_rows_below_it() {
 }
 
 #[test]
-fn number_that_contradicts_its_declared_format_is_rejected() {
+fn number_violating_declared_format_is_rejected() {
     let result = import(
         "sep=;\nv|double:,.;t|time\n21.5;1\n1.021,5;2\n",
         &options(""),

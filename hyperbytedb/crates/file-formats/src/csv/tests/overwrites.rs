@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn conflict_names_its_likely_cause() {
+fn conflict_message_names_likely_cause() {
     for (rows, cause) in [
         (
             "2026-01-31 12:00,1\n2026-01-31T13:00:00+01:00,2\n",
@@ -26,7 +26,7 @@ fn conflict_names_its_likely_cause() {
 }
 
 #[test]
-fn conflict_is_found_at_any_distance_and_among_any_number_of_series() {
+fn conflict_is_found_among_many_distant_series() {
     const ROWS: usize = 140_000;
     let rows: String = (0..2 * ROWS)
         .map(|row| {
@@ -44,7 +44,7 @@ fn conflict_is_found_at_any_distance_and_among_any_number_of_series() {
 
 proptest! {
     #[test]
-    fn counts_match_a_map_of_all_values(
+    fn overwrite_counts_match_model(
         rows in prop::collection::vec((0..3_u8, 0..8_i64, any::<bool>(), [prop::option::of(0..2_u8), prop::option::of(0..2_u8)]), 0..30),
     ) {
         let mut text = "time,host,a,b\n2026-01-01,other,1,1\n".to_string();
@@ -57,14 +57,14 @@ proptest! {
             let (mut replaces, mut conflicts) = (false, false);
             for (field, value) in cells.iter().enumerate().filter_map(|(field, cell)| Some((field, (*cell)?))) {
                 points.insert((host, hour));
-                let earlier = values.insert((host, hour, field), value);
-                replaces |= earlier.is_some();
-                conflicts |= earlier.is_some_and(|earlier| earlier != value);
+                let previous = values.insert((host, hour, field), value);
+                replaces |= previous.is_some();
+                conflicts |= previous.is_some_and(|previous| previous != value);
             }
             replacing_rows += u64::from(replaces);
             conflicting_rows += u64::from(conflicts);
         }
-        let Import { counts, overwrites, .. } = import(&text, &options("tags host"));
+        let ImportResult { counts, overwrites, .. } = import(&text, &options("tags host"));
         prop_assert_eq!(counts.converted_rows - overwrites.merged_rows, points.len() as u64 + 1);
         prop_assert_eq!(counts.values - overwrites.replaced_values, values.len() as u64 + 2);
         prop_assert_eq!(overwrites.replacing_rows, replacing_rows);

@@ -58,7 +58,7 @@ const WORDS: [&str; 9] = [
 ];
 
 /// How a table is written.
-struct Style {
+struct CsvStyle {
     delimiter: char,
     quotes_all: bool,
     line_end: &'static str,
@@ -71,7 +71,7 @@ struct Style {
     missing: &'static str,
 }
 
-impl Style {
+impl CsvStyle {
     fn row(&self, cells: &[String]) -> String {
         let quote = |cell: &String| {
             let is_plain = !cell.contains([self.delimiter, '"', '\n']) && cell.trim() == cell;
@@ -107,8 +107,8 @@ impl Style {
         let magnitude =
             rng.random_range(1..10_u64.pow(digits)) as f64 / 10_f64.powi(decimals as i32);
         let plain = format!("{magnitude:.decimals$}");
-        let (whole, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
-        let groups: Vec<&str> = whole
+        let (integer_part, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
+        let groups: Vec<&str> = integer_part
             .as_bytes()
             .rchunks(3)
             .rev()
@@ -134,7 +134,7 @@ impl Style {
     }
 }
 
-struct Case {
+struct TestCase {
     file: Vec<u8>,
     encoding: Option<&'static Encoding>,
     /// All options that describe the file.
@@ -142,11 +142,11 @@ struct Case {
     expected: Values,
 }
 
-fn random_style(rng: &mut StdRng, zone: &str, pattern: &'static str) -> Style {
+fn random_style(rng: &mut StdRng, zone: &str, pattern: &'static str) -> CsvStyle {
     let (mark, separator) = *[(DecimalMark::Point, ","), (DecimalMark::Comma, ".")]
         .choose(rng)
         .unwrap();
-    Style {
+    CsvStyle {
         delimiter: *[',', ';', '\t', '|'].choose(rng).unwrap(),
         quotes_all: rng.random_bool(0.3),
         line_end: ["\n", "\r\n"].choose(rng).unwrap(),
@@ -184,7 +184,7 @@ fn random_keys(rng: &mut StdRng, clock_change: i64, resolution: i64) -> Vec<(&'s
     keys
 }
 
-fn random_case(rng: &mut StdRng) -> Case {
+fn random_case(rng: &mut StdRng) -> TestCase {
     let (pattern, resolution) = *PATTERNS.choose(rng).unwrap();
     // Whole hours cannot express the times of a zone that changes by half an hour.
     let zones: Vec<_> = ZONES
@@ -266,7 +266,7 @@ fn random_case(rng: &mut StdRng) -> Case {
             .collect(),
         ..options("tags site")
     };
-    Case {
+    TestCase {
         file,
         encoding,
         options,
@@ -275,31 +275,31 @@ fn random_case(rng: &mut StdRng) -> Case {
 }
 
 fn encode(text: &str, rng: &mut StdRng) -> (Vec<u8>, Option<&'static Encoding>) {
-    let marked = format!("\u{feff}{text}");
+    let with_bom = format!("\u{feff}{text}");
     match rng.random_range(0..5) {
         0 => (WINDOWS_1252.encode(text).0.into_owned(), Some(WINDOWS_1252)),
         1 => (
-            marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            with_bom.encode_utf16().flat_map(u16::to_le_bytes).collect(),
             None,
         ),
-        2 => (marked.into_bytes(), None),
+        2 => (with_bom.into_bytes(), None),
         _ => (text.as_bytes().to_vec(), None),
     }
 }
 
 #[track_caller]
-fn assert_exact(result: &Import, case: &Case) {
+fn assert_exact(result: &ImportResult, case: &TestCase) {
     let mut stored = Values::new();
     for table in decode(result.lines.as_bytes(), &DecodeOptions::default())
         .batch
         .tables
     {
         for (row, time) in table.times.iter().enumerate() {
-            let tag = table.series[table.series_of_row[row] as usize]
+            let tag = table.series[table.series_indexes[row] as usize]
                 .get("site")
                 .unwrap();
             for field in table.fields.iter().filter(|field| field.is_present(row)) {
-                let value = FieldValue::of(&field.values, row).unwrap();
+                let value = FieldValue::from_column(&field.values, row).unwrap();
                 stored.insert(
                     (tag.to_string(), *time, field.name.clone()),
                     format!("{value:?}"),
@@ -320,13 +320,13 @@ fn assert_exact(result: &Import, case: &Case) {
 }
 
 /// Leaves out some of the options that a file can reveal by itself. Returns true if the file is still imported.
-fn check_with_fewer_options(case: &Case, rng: &mut StdRng) -> bool {
-    let full = case.options.clone();
+fn check_with_fewer_options(case: &TestCase, rng: &mut StdRng) -> bool {
+    let all_options = case.options.clone();
     let options = CsvOptions {
-        time_format: full.time_format.filter(|_| rng.random_bool(0.2)),
-        decimal: full.decimal.filter(|_| rng.random_bool(0.2)),
+        time_format: all_options.time_format.filter(|_| rng.random_bool(0.2)),
+        decimal: all_options.decimal.filter(|_| rng.random_bool(0.2)),
         types: Vec::new(),
-        ..full
+        ..all_options
     };
     let result = import_bytes(
         &case.file,
@@ -338,7 +338,7 @@ fn check_with_fewer_options(case: &Case, rng: &mut StdRng) -> bool {
 
 proptest! {
     #[test]
-    fn random_table_is_imported_exactly_or_refused(seed: u64) {
+    fn random_table_imports_exactly_or_is_rejected(seed: u64) {
         let rng = &mut StdRng::seed_from_u64(seed);
         for _ in 0..8 {
             let case = random_case(rng);
@@ -353,7 +353,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_file_never_panics(seed: u64, edits in prop::collection::vec((any::<usize>(), "[\"\n\r,;|#:\\\\=${}0-9a-z \u{f6}-]{0,3}"), 1..6)) {
+    fn corrupt_file_never_panics(seed: u64, edits in prop::collection::vec((any::<usize>(), "[\"\n\r,;|#:\\\\=${}0-9a-z \u{f6}-]{0,3}"), 1..6)) {
         let annotated = "#datatype measurement,\"double:,.\",dateTime:2006-01-02 15:04,duration\n#timezone -0500\n\
             #concat tag,a,${m}\nm,v,t,d\nx,\"1,5\",2026-01-31 12:00,1h\n#constant long,n,1\nv|long:strict,t|time\n1,2\n";
         let case = random_case(&mut StdRng::seed_from_u64(seed));
@@ -372,7 +372,7 @@ proptest! {
 
 /// Rejecting everything would satisfy the property above.
 #[test]
-fn most_random_tables_need_no_option_for_times_or_numbers() {
+fn most_random_tables_import_without_format_options() {
     let rng = &mut StdRng::seed_from_u64(1);
     let imported = (0..500)
         .filter(|_| check_with_fewer_options(&random_case(rng), rng))

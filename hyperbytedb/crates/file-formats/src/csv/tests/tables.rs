@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn table_gives_the_same_point_however_it_is_saved() {
+fn all_csv_notations_yield_same_point() {
     let expected = format!("m,city=K\u{f6}ln temp=1234.5,wet=true {NOON}\n");
     for text in [
         "time,city,temp,wet\n2026-01-31 12:00:00,K\u{f6}ln,1234.5,true\n",
@@ -18,12 +18,16 @@ fn table_gives_the_same_point_however_it_is_saved() {
         "city|temp|wet|time\nK\u{f6}ln|1234.5|true|1769860800\n",
         "time,city,temp,wet,\n\"2026-01-31 12:00\",\"K\u{f6}ln\",\"1234.5\",\"true\",\n",
     ] {
-        assert_eq!(lines(text, &options("tags city")), expected, "{text}");
+        assert_eq!(
+            import_lines(text, &options("tags city")),
+            expected,
+            "{text}"
+        );
     }
 }
 
 #[test]
-fn ambiguous_file_is_refused_with_the_option_that_settles_it() {
+fn ambiguous_file_error_names_resolving_option() {
     for (text, advice) in [
         ("date,v\n2026-01-31,1.234\n", "--decimal ."),
         ("date,v,w\n2026-01-31,1.5,\"1,5\"\n", "\"w\""),
@@ -88,15 +92,15 @@ fn ambiguous_file_is_refused_with_the_option_that_settles_it() {
             "line 3 looks like the header",
         ),
     ] {
-        assert_refused(text, &options(""), advice);
+        assert_rejected(text, &options(""), advice);
     }
-    assert_refused(
+    assert_rejected(
         "date,v\n2026-01-31,1\n",
         &CsvOptions::default(),
         "--measurement",
     );
-    let latin = import_bytes(b"time,v\n2026-01-31,K\xf6ln\n", None, &options(""));
-    let message = latin.unwrap_err().to_string();
+    let latin1_result = import_bytes(b"time,v\n2026-01-31,K\xf6ln\n", None, &options(""));
+    let message = latin1_result.unwrap_err().to_string();
     assert!(
         message.contains("line 2") && message.contains("K\u{f6}ln"),
         "{message}"
@@ -104,9 +108,9 @@ fn ambiguous_file_is_refused_with_the_option_that_settles_it() {
 }
 
 #[test]
-fn option_that_cannot_take_effect_is_refused() {
+fn inapplicable_option_is_rejected() {
     let text = "time,city,v\n2026-01-31,K,1\n";
-    for (given, advice) in [
+    for (flags, advice) in [
         ("time when", "\"when\"; the columns are: time, city, v"),
         ("tags cty", "--tags: there is no column \"cty\""),
         (
@@ -119,19 +123,19 @@ fn option_that_cannot_take_effect_is_refused() {
         ("tags city; timezone Berlin", "Europe/Berlin"),
         ("tags city; time-format s; precision ms", "another unit"),
     ] {
-        assert_refused(text, &options(given), advice);
+        assert_rejected(text, &options(flags), advice);
     }
-    assert_refused(
+    assert_rejected(
         "name,tags,time,v\nm,,1769860800,1\n",
         &options("tags cty"),
         "\"cty\"",
     );
-    assert_refused(
+    assert_rejected(
         "date,time,v\n2026-01-31,12:00,1\n",
         &options("time date; tags"),
         "cannot be called \"time\"",
     );
-    assert_refused(
+    assert_rejected(
         "time;v\n2026-01-31;-999,9\n",
         &options("missing -999+9"),
         "'-999\\,9'",
@@ -139,35 +143,35 @@ fn option_that_cannot_take_effect_is_refused() {
 }
 
 #[test]
-fn text_with_digits_among_numbers_never_gets_the_advice_to_drop_it() {
+fn text_with_digits_is_never_suggested_as_missing() {
     for (value, advice) in [
         ("(3.5)", "--accounting"),
         ("3.5-", "--accounting"),
         ("<0.1", "--types"),
     ] {
         let text = format!("time,v\n2026-01-29,1\n2026-01-30,n/a\n2026-01-31 12:00,{value}\n");
-        let message = assert_refused(&text, &options(""), advice);
+        let message = assert_rejected(&text, &options(""), advice);
         assert!(!message.contains("--missing"), "{message}");
     }
     let text = "time,v,w\n2026-01-31 12:00,\"(1,003.5)\",3.5-\n";
     assert_eq!(
-        lines(text, &options("accounting")),
+        import_lines(text, &options("accounting")),
         format!("m v=-1003.5,w=-3.5 {NOON}\n")
     );
 }
 
 #[test]
-fn options_settle_an_ambiguous_file() {
-    let given = options(
+fn options_resolve_ambiguous_file() {
+    let full_options = options(
         "tags PLZ; time day+at; time-format dmy; timezone Europe/Berlin; decimal ,; missing n/a; types code=string+n=integer",
     );
     let text =
         "at;day;plz;v;code;n\n12:00;01/02/2026;01067;1.234;7;5\n12:00;02/02/2026;01067;n/a;x;\n";
     assert_eq!(
-        lines(text, &given),
+        import_lines(text, &full_options),
         "m,PLZ=01067 v=1234,code=\"7\",n=5i 1769943600000000000\nm,PLZ=01067 code=\"x\" 1770030000000000000\n"
     );
-    for (text, given) in [
+    for (text, flags) in [
         ("2026-01-31 12:00,1\n", "columns time+v"),
         (
             "Zeit,x,Wert\n2026-01-31 12:00,9,1\nZeit,x,Wert\n",
@@ -177,20 +181,20 @@ fn options_settle_an_ambiguous_file() {
         (",v\n2026-01-31 12:00,1\n", "time column_1"),
     ] {
         assert_eq!(
-            lines(text, &options(given)),
+            import_lines(text, &options(flags)),
             format!("m v=1 {NOON}\n"),
             "{text}"
         );
     }
     let text = "time,T,t\n2026-01-31 12:00,1,2\n";
     assert_eq!(
-        lines(text, &options("tags t")),
+        import_lines(text, &options("tags t")),
         format!("m,t=2 T=1 {NOON}\n")
     );
 }
 
 #[test]
-fn repeated_and_empty_names_lose_no_value() {
+fn duplicate_and_empty_column_names_keep_values() {
     let result = import(
         ",Time,Value,Value,Value_2,\"a\nb\"\n0,2026-01-31 12:00,1,2,3,4\n",
         &options(""),
@@ -209,16 +213,16 @@ fn repeated_and_empty_names_lose_no_value() {
 }
 
 #[test]
-fn second_header_names_the_rows_below_it() {
+fn second_header_applies_to_following_rows() {
     let text = "time,a,b\n2026-01-31 12:00,1,2\n\nPM10,time\n3,2026-01-31 13:00\n";
     assert_eq!(
-        lines(text, &options("")),
+        import_lines(text, &options("")),
         format!("m a=1,b=2 {NOON}\nm PM10=3 {}\n", NOON + HOUR)
     );
 }
 
 #[test]
-fn every_row_is_converted_counted_or_rejected_by_its_line() {
+fn every_row_is_converted_counted_or_rejected() {
     let text = "time,v,w\n\n2026-01-31 12:00,1.5,\n2026-01-31 13:00,1,5,6\nsum,n/a,3\n2026-01-31 14:00,,\n\
         2026-01-31 15:00,NaN,\n2026-01-31 16:00;1;2,,\n,4,5\n2026-01-31 17:00,\"1\"x,2\n2026-01-31 18:00,1";
     let result = import(text, &options(""));
@@ -250,7 +254,7 @@ fn every_row_is_converted_counted_or_rejected_by_its_line() {
 }
 
 #[test]
-fn first_row_of_text_without_a_time_is_not_taken_for_units() {
+fn text_row_without_time_is_not_treated_as_units() {
     let result = import(
         "time,note\n,lost\n2026-01-31 12:00,\" kept \"\n",
         &options("tags"),
@@ -260,18 +264,18 @@ fn first_row_of_text_without_a_time_is_not_taken_for_units() {
 }
 
 #[test]
-fn nan_is_missing_in_numbers_and_a_word_in_text() {
+fn nan_is_missing_in_numbers_but_kept_in_text() {
     let text =
         "time,city,v,w,note\n2026-01-31 12:00,Nan,NaN,NaN,nan\n2026-01-31 13:00,Nan,1,NaN,x\n";
     let expected = format!(
         "m,city=Nan note=\"nan\" {NOON}\nm,city=Nan v=1,note=\"x\" {}\n",
         NOON + HOUR
     );
-    assert_eq!(lines(text, &options("tags city")), expected);
+    assert_eq!(import_lines(text, &options("tags city")), expected);
 }
 
 #[test]
-fn unclosed_quotation_mark_does_not_fill_memory() {
+fn unclosed_quote_hits_row_size_limit() {
     let text = format!(
         "time,v\n2026-01-31,\"{}",
         format!("{}\n", "x".repeat(1 << 16)).repeat(300)
@@ -281,9 +285,9 @@ fn unclosed_quotation_mark_does_not_fill_memory() {
 }
 
 #[test]
-fn file_that_changes_after_the_survey_is_an_error() {
+fn file_changed_after_survey_fails() {
     let text = "time,v\n2026-01-30,1\n2026-01-31,2\n";
-    let plan = Plan::new(&|| Ok(Box::new(text.as_bytes())), &options("")).unwrap();
+    let plan = CsvPlan::new(&|| Ok(Box::new(text.as_bytes())), &options("")).unwrap();
     for changed in [
         "time,v\n2026-01-30,1\n".to_string(),
         format!("{text}2026-02-01,3\n"),
@@ -295,7 +299,7 @@ fn file_that_changes_after_the_survey_is_an_error() {
 }
 
 #[test]
-fn later_header_with_another_delimiter_does_not_hide_the_first_table() {
+fn later_header_with_other_delimiter_keeps_first_table() {
     let result = import(
         "time,v\n2026-01-31 12:00,1\ntime;v;w\n2026-01-31 13:00;2;3\n",
         &options(""),
@@ -307,7 +311,7 @@ fn later_header_with_another_delimiter_does_not_hide_the_first_table() {
 }
 
 #[test]
-fn missing_marker_matches_its_number_and_is_counted_in_tags() {
+fn missing_marker_matches_numbers_and_tags() {
     let result = import(
         "time,k,a,b\n2026-01-31 12:00,NA,-999.0,1\n",
         &options("tags k; missing NA+-999"),
@@ -319,7 +323,7 @@ fn missing_marker_matches_its_number_and_is_counted_in_tags() {
 }
 
 #[test]
-fn separator_that_another_column_decides_gets_a_note() {
+fn separator_inferred_from_other_column_adds_note() {
     for (other, meaning) in [("1,5", "decimals"), ("1.5", "thousands")] {
         let text = format!("time;v;w\n2026-01-30;1,234;{other}\n2026-01-31;987;\n");
         let notes = import(&text, &options("")).notes;

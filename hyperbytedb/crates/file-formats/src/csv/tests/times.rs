@@ -2,14 +2,14 @@
 
 use super::*;
 
-fn file(times: &[&str]) -> String {
+fn csv_with_times(times: &[&str]) -> String {
     let rows = times.iter().map(|time| format!("\"{time}\",1\n"));
     format!("time,v\n{}", rows.collect::<String>())
 }
 
 #[track_caller]
-fn read(times: &[&str], given: &str) -> Vec<i64> {
-    let lines = lines(&file(times), &options(given));
+fn import_times(times: &[&str], flags: &str) -> Vec<i64> {
+    let lines = import_lines(&csv_with_times(times), &options(flags));
     lines
         .lines()
         .map(|line| line.rsplit(' ').next().unwrap().parse().unwrap())
@@ -17,7 +17,7 @@ fn read(times: &[&str], given: &str) -> Vec<i64> {
 }
 
 #[test]
-fn common_times_are_read_without_options() {
+fn common_time_formats_need_no_options() {
     for text in [
         "2026-01-31T12:00:00",
         "2026/01/31 12:00",
@@ -46,18 +46,21 @@ fn common_times_are_read_without_options() {
         "1769860800000000000",
         "46053.5",
     ] {
-        assert_eq!(read(&[text], ""), [NOON], "{text}");
+        assert_eq!(import_times(&[text], ""), [NOON], "{text}");
     }
     assert_eq!(
-        read(&["01/02/2026", "31/01/2026 12:00"], ""),
+        import_times(&["01/02/2026", "31/01/2026 12:00"], ""),
         [NOON + 12 * HOUR, NOON]
     );
-    assert_eq!(read(&["31.01.2026 24:00"], ""), [NOON + 12 * HOUR]);
-    assert_eq!(read(&["2026-01-31 00:00:00-05:00"], ""), [NOON - 7 * HOUR]);
+    assert_eq!(import_times(&["31.01.2026 24:00"], ""), [NOON + 12 * HOUR]);
+    assert_eq!(
+        import_times(&["2026-01-31 00:00:00-05:00"], ""),
+        [NOON - 7 * HOUR]
+    );
 }
 
 #[test]
-fn every_part_of_a_pattern_takes_effect() {
+fn time_patterns_are_applied_or_rejected() {
     const DAY: i64 = 24 * HOUR;
     for (pattern, text, expected) in [
         ("%Y%m%d%H", "2026013112", NOON),
@@ -103,7 +106,7 @@ fn every_part_of_a_pattern_takes_effect() {
         ("s", "-1.5", -3 * SECOND / 2),
     ] {
         assert_eq!(
-            read(&[text], &format!("time-format {pattern}")),
+            import_times(&[text], &format!("time-format {pattern}")),
             [expected],
             "{pattern}"
         );
@@ -116,8 +119,8 @@ fn every_part_of_a_pattern_takes_effect() {
         ("%s %H", "whole time"),
         ("soon", "with a year"),
     ] {
-        assert_refused(
-            &file(&["2026-01-31 01:00"]),
+        assert_rejected(
+            &csv_with_times(&["2026-01-31 01:00"]),
             &options(&format!("time-format {pattern}")),
             reason,
         );
@@ -125,7 +128,7 @@ fn every_part_of_a_pattern_takes_effect() {
 }
 
 #[test]
-fn columns_of_a_time_are_joined_in_the_order_of_the_option() {
+fn time_columns_are_joined_in_option_order() {
     let text = "hour,year,day,month,v\n12,2026,31,1,1\n,2026,30,1,2\n";
     for format in ["", "time-format %Y%m%d%H", "time-format %Y %m %d %H"] {
         let result = import(
@@ -141,8 +144,8 @@ fn columns_of_a_time_are_joined_in_the_order_of_the_option() {
 }
 
 #[test]
-fn time_with_several_readings_is_refused() {
-    for (times, given, advice) in [
+fn ambiguous_time_is_rejected() {
+    for (times, flags, advice) in [
         (
             &["02/02/2026", "01/02/2026"][..],
             "",
@@ -202,12 +205,12 @@ fn time_with_several_readings_is_refused() {
             "--timezone",
         ),
     ] {
-        assert_refused(&file(times), &options(given), advice);
+        assert_rejected(&csv_with_times(times), &options(flags), advice);
     }
 }
 
 #[test]
-fn period_is_stored_at_its_start() {
+fn period_start_option_stores_start_time() {
     for text in [
         "31.01.2026 12:00-12:15",
         "31.01.2026 13:00-13:15 +01:00",
@@ -216,12 +219,12 @@ fn period_is_stored_at_its_start() {
         "2026-01-31 12:00 - 2026-01-31 12:15",
         "2026-01-31 12:00\u{2013}24:00",
     ] {
-        assert_eq!(read(&[text], "period-start"), [NOON], "{text}");
+        assert_eq!(import_times(&[text], "period-start"), [NOON], "{text}");
     }
 }
 
 #[test]
-fn repeated_hour_follows_the_order_of_rows_or_is_refused() {
+fn repeated_hour_follows_row_order_or_is_rejected() {
     // 2025-10-26T00:00:00Z, the first 02:00 in Berlin.
     const FIRST: i64 = 1_761_436_800 * SECOND;
     let times = |clock: &[&str]| -> Vec<String> {
@@ -230,13 +233,16 @@ fn repeated_hour_follows_the_order_of_rows_or_is_refused() {
             .map(|time| format!("2025-10-26 {time}"))
             .collect()
     };
-    let half_hours = |clock: &[&str], given: &str| -> Vec<i64> {
+    let half_hours = |clock: &[&str], flags: &str| -> Vec<i64> {
         let times = times(clock);
-        let read = read(
+        let timestamps = import_times(
             &times.iter().map(String::as_str).collect::<Vec<_>>(),
-            &format!("timezone Europe/Berlin; {given}"),
+            &format!("timezone Europe/Berlin; {flags}"),
         );
-        read.iter().map(|time| (time - FIRST) * 2 / HOUR).collect()
+        timestamps
+            .iter()
+            .map(|time| (time - FIRST) * 2 / HOUR)
+            .collect()
     };
     assert_eq!(
         half_hours(&["01:30", "02:00", "02:30", "02:00", "02:30", "03:00"], ""),
@@ -261,26 +267,26 @@ fn repeated_hour_follows_the_order_of_rows_or_is_refused() {
         &["01:30", "02:00", "02:00", "02:30", "02:30", "03:00"],
     ] {
         let times = times(clock);
-        let text = file(&times.iter().map(String::as_str).collect::<Vec<_>>());
-        assert_refused(
+        let text = csv_with_times(&times.iter().map(String::as_str).collect::<Vec<_>>());
+        assert_rejected(
             &text,
             &options("timezone Europe/Berlin"),
             "line 3: this local time occurs twice",
         );
     }
     let spring = import(
-        &file(&["2026-03-29 01:30", "2026-03-29 02:30"]),
+        &csv_with_times(&["2026-03-29 01:30", "2026-03-29 02:30"]),
         &options("timezone Europe/Berlin"),
     );
     assert!(spring.rejected[0].contains("does not exist"), "{spring:?}");
 }
 
 #[test]
-fn zone_and_half_of_day_in_the_text_take_precedence() {
+fn explicit_zone_and_am_pm_take_precedence() {
     let berlin = "timezone Europe/Berlin";
     for pattern in ["%Y-%m-%dT%H:%MZ", "yyyy-MM-dd'T'HH:mm'Z'"] {
         assert_eq!(
-            read(
+            import_times(
                 &["2026-01-31T12:00Z"],
                 &format!("{berlin}; time-format {pattern}")
             ),
@@ -291,14 +297,14 @@ fn zone_and_half_of_day_in_the_text_take_precedence() {
         .map(|hour| format!("2026-01-31 {hour}:00-05:00"))
         .collect();
     assert_eq!(
-        read(
+        import_times(
             &hours.iter().map(String::as_str).collect::<Vec<_>>(),
             berlin
         )[..2],
         [NOON, NOON + HOUR]
     );
     assert_eq!(
-        read(
+        import_times(
             &["1/31/2026 11:00-12:00 PM UTC"],
             &format!("{berlin}; period-start")
         ),
@@ -307,9 +313,9 @@ fn zone_and_half_of_day_in_the_text_take_precedence() {
 }
 
 #[test]
-fn date_whose_midnight_is_skipped_is_the_start_of_its_day() {
+fn date_with_skipped_midnight_maps_to_day_start() {
     assert_eq!(
-        read(&["2025-09-07"], "timezone America/Santiago"),
+        import_times(&["2025-09-07"], "timezone America/Santiago"),
         [1_757_217_600 * SECOND]
     );
 }

@@ -39,7 +39,7 @@ pub(super) struct TimeOfDay {
 
 impl TimeOfDay {
     /// Combines the time with a date. `24:00` is the midnight that ends the day.
-    pub(super) fn on(self, date: NaiveDate) -> Option<NaiveDateTime> {
+    pub(super) fn on_date(self, date: NaiveDate) -> Option<NaiveDateTime> {
         if (self.hour, self.minute, self.second, self.nanosecond) == (24, 0, 0, 0) {
             return date.succ_opt()?.and_hms_opt(0, 0, 0);
         }
@@ -49,13 +49,13 @@ impl TimeOfDay {
 
 /// Parses `2026-01-31T14:05:00Z`, `31.01.2026 14:05`, `1/31/26 2:05 PM`, `31-Jan-2026` and similar.
 pub(super) fn parse_date_time(text: &str, order: DateOrder) -> Option<LocalTime<'_>> {
-    let mut scanner = Scanner(text);
+    let mut scanner = TimeScanner(text);
     let date = scanner.date(order)?;
     if matches!(scanner.0.trim_start(), "" | "Z" | "UTC" | "GMT") {
         let zone = ZoneSuffix::parse(scanner.0.trim_start());
-        return Some((TimeOfDay::default().on(date)?, zone));
+        return Some((TimeOfDay::default().on_date(date)?, zone));
     }
-    let local = scanner.time()?.on(date)?;
+    let local = scanner.time()?.on_date(date)?;
     match scanner.0.trim_start() {
         "" => Some((local, None)),
         suffix => Some((local, Some(ZoneSuffix::parse(suffix)?))),
@@ -68,7 +68,7 @@ pub(super) fn parse_compact(text: &str) -> Option<NaiveDateTime> {
         return None;
     }
     // Digits that start with 17 or 18 are recent times in seconds.
-    let date = Scanner(&text[..8])
+    let date = TimeScanner(&text[..8])
         .date(DateOrder::Ymd)
         .filter(|_| text >= "19")?;
     let pair = |start: usize| {
@@ -81,7 +81,7 @@ pub(super) fn parse_compact(text: &str) -> Option<NaiveDateTime> {
         second: pair(12).unwrap_or(0),
         nanosecond: 0,
     };
-    time.on(date)
+    time.on_date(date)
 }
 
 /// A component of a date.
@@ -121,9 +121,9 @@ impl DatePart {
 }
 
 /// The text that remains to be parsed.
-pub(super) struct Scanner<'a>(pub(super) &'a str);
+pub(super) struct TimeScanner<'a>(pub(super) &'a str);
 
-impl<'a> Scanner<'a> {
+impl<'a> TimeScanner<'a> {
     /// Consumes ASCII characters while they match.
     pub(super) fn take_while(&mut self, matches: impl Fn(u8) -> bool) -> &'a str {
         let length = self
@@ -131,9 +131,9 @@ impl<'a> Scanner<'a> {
             .bytes()
             .take_while(|byte| byte.is_ascii() && matches(*byte))
             .count();
-        let (taken, rest) = self.0.split_at(length);
+        let (consumed, rest) = self.0.split_at(length);
         self.0 = rest;
-        taken
+        consumed
     }
 
     /// Consumes one of the characters if it comes next.
@@ -244,7 +244,7 @@ impl<'a> Scanner<'a> {
                 }
             }
         }
-        let Some(is_afternoon) = self.half_of_day() else {
+        let Some(is_afternoon) = self.am_pm() else {
             return has_minutes.then_some(time);
         };
         let hour = time.hour % 12 + if is_afternoon { 12 } else { 0 };
@@ -254,13 +254,13 @@ impl<'a> Scanner<'a> {
     }
 
     /// Consumes spaces, and AM or PM if it follows. Returns true for PM.
-    pub(super) fn half_of_day(&mut self) -> Option<bool> {
+    pub(super) fn am_pm(&mut self) -> Option<bool> {
         // Recent versions of Windows and Java put a narrow space before AM and PM.
         self.0 = self.0.trim_start();
-        let (half, rest) = self.0.split_at_checked(2)?;
-        let is_afternoon = half.eq_ignore_ascii_case("pm");
-        let is_half = is_afternoon || half.eq_ignore_ascii_case("am");
-        if !is_half || rest.starts_with(|letter: char| letter.is_ascii_alphabetic()) {
+        let (marker, rest) = self.0.split_at_checked(2)?;
+        let is_afternoon = marker.eq_ignore_ascii_case("pm");
+        let is_am_pm = is_afternoon || marker.eq_ignore_ascii_case("am");
+        if !is_am_pm || rest.starts_with(|letter: char| letter.is_ascii_alphabetic()) {
             return None;
         }
         self.0 = rest.trim_start();

@@ -6,13 +6,13 @@
 use chrono::NaiveTime;
 
 use super::period::PeriodDetector;
-use super::zone::{Instant, TimeError, Zone};
-use super::{Pattern, RepeatedHours, TimeFormat, parse_precision, plausible_coarse_unit};
-use crate::csv::error::Cell;
-use crate::csv::overwrites::Suspects;
-use crate::csv::row::RowBuffer;
+use super::zone::{ParsedTime, TimeError, TimeZoneSpec};
+use super::{RepeatedHours, TimeFormat, TimePattern, parse_precision, plausible_coarse_unit};
+use crate::csv::error::ExampleCell;
+use crate::csv::overwrites::DuplicateFilter;
+use crate::csv::row_buffer::RowBuffer;
 use crate::csv::series::hash;
-use crate::csv::table::Table;
+use crate::csv::table::CsvTable;
 use crate::csv::{CsvError, CsvOptions};
 
 /// Parses the times of a file.
@@ -26,14 +26,14 @@ pub struct TimeParser {
 
 impl TimeParser {
     /// The format that an annotation declares for a table, unless the options override it.
-    fn declared_format<'a>(&'a self, table: &'a Table) -> Option<&'a TimeFormat> {
+    fn declared_format<'a>(&'a self, table: &'a CsvTable) -> Option<&'a TimeFormat> {
         match table.time_format().filter(|_| !self.is_from_options)? {
             TimeFormat::DateOrUnix(_) => Some(&self.annotated_default),
             format => Some(format),
         }
     }
 
-    pub fn parse(&self, row: &RowBuffer<'_>) -> Result<Instant, TimeError> {
+    pub fn parse(&self, row: &RowBuffer<'_>) -> Result<ParsedTime, TimeError> {
         self.declared_format(&row.table)
             .unwrap_or(&self.format)
             .parse(row.time(), row.zone)
@@ -43,48 +43,48 @@ impl TimeParser {
 /// What the times of a file look like in one format.
 #[derive(Default)]
 pub struct Timeline {
-    pub suspects: Suspects,
+    pub duplicate_filter: DuplicateFilter,
     pub repeated_hours: RepeatedHours,
     pub has_time_of_day: bool,
     /// The first time with a zone abbreviation that does not fit.
-    abbreviation: Option<Cell>,
+    bad_abbreviation: Option<ExampleCell>,
     /// A hash of all times. Formats with the same digest read the file alike.
     digest: u64,
 }
 
 impl Timeline {
-    fn record(&mut self, row: &RowBuffer<'_>, parsed: Result<Instant, TimeError>) {
+    fn record(&mut self, row: &RowBuffer<'_>, parsed: Result<ParsedTime, TimeError>) {
         self.digest = hash((self.digest, parsed));
         match parsed {
             Ok(instant) => {
-                self.suspects.observe(row.series.hash, instant);
-                if matches!(row.zone, Zone::Named(_)) {
+                self.duplicate_filter.observe(row.series.hash, instant);
+                if matches!(row.zone, TimeZoneSpec::Named(_)) {
                     self.repeated_hours
-                        .observe(row.sequence(), row.record.line, instant);
+                        .observe(row.sequence_id(), row.record.line, instant);
                 }
                 self.has_time_of_day = self.has_time_of_day
                     || row.zone.local(instant.earliest()).time() != NaiveTime::MIN;
             }
             Err(TimeError::Abbreviation) => {
-                self.abbreviation.get_or_insert_with(|| time_cell(row));
+                self.bad_abbreviation.get_or_insert_with(|| time_cell(row));
             }
             Err(TimeError::Unreadable | TimeError::Nonexistent) => {}
         }
     }
 }
 
-struct Candidate {
+struct FormatCandidate {
     parser: TimeParser,
     timeline: Timeline,
     /// The current row in this format.
-    parsed: Result<Instant, TimeError>,
+    parsed: Result<ParsedTime, TimeError>,
     is_supported: bool,
     /// The first time that the format can parse but that does not support it.
-    implausible: Option<Cell>,
+    implausible: Option<ExampleCell>,
 }
 
 pub struct TimeDetector {
-    candidates: Vec<Candidate>,
+    candidates: Vec<FormatCandidate>,
     /// All formats that were candidates at the start.
     formats: Vec<TimeFormat>,
     has_precision: bool,
@@ -92,10 +92,10 @@ pub struct TimeDetector {
     checks_periods: bool,
     supporting_rows: u64,
     periods: PeriodDetector,
-    first_time: Option<Cell>,
-    first_disagreement: Option<Cell>,
+    first_time: Option<ExampleCell>,
+    first_disagreement: Option<ExampleCell>,
     /// The first time that only a format supports which other rows have ruled out.
-    first_contradiction: Option<Cell>,
+    first_contradiction: Option<ExampleCell>,
 }
 
 impl TimeDetector {
@@ -105,33 +105,37 @@ impl TimeDetector {
             .as_deref()
             .map(parse_precision)
             .transpose()?;
-        let given = options
+        let explicit_format = options
             .time_format
             .as_deref()
             .map(TimeFormat::from_option)
             .transpose()?;
-        if let (Some(TimeFormat::Unix(given)), Some(unit), Some(name)) =
-            (&given, unit, &options.precision)
-            && *given != unit
+        if let (Some(TimeFormat::Unix(format_unit)), Some(unit), Some(name)) =
+            (&explicit_format, unit, &options.precision)
+            && *format_unit != unit
         {
-            return Err(CsvError::option(
+            return Err(CsvError::invalid_option(
                 "precision",
                 name,
                 "--time-format specifies another unit",
             ));
         }
-        let formats = given.clone().map(|format| vec![format]).unwrap_or_else(|| {
-            let by_names = Pattern::from_column_names(options.time.iter().map(|name| name.trim()));
-            by_names
-                .map(TimeFormat::Pattern)
-                .into_iter()
-                .chain(TimeFormat::detectable(unit))
-                .collect()
-        });
-        let candidate = |format: &TimeFormat| Candidate {
+        let formats = explicit_format
+            .clone()
+            .map(|format| vec![format])
+            .unwrap_or_else(|| {
+                let column_pattern =
+                    TimePattern::from_column_names(options.time.iter().map(|name| name.trim()));
+                column_pattern
+                    .map(TimeFormat::Pattern)
+                    .into_iter()
+                    .chain(TimeFormat::detectable(unit))
+                    .collect()
+            });
+        let candidate = |format: &TimeFormat| FormatCandidate {
             parser: TimeParser {
                 format: format.clone(),
-                is_from_options: given.is_some(),
+                is_from_options: explicit_format.is_some(),
                 annotated_default: TimeFormat::DateOrUnix(unit.unwrap_or(1)),
             },
             timeline: Timeline::default(),
@@ -143,7 +147,8 @@ impl TimeDetector {
             candidates: formats.iter().map(candidate).collect(),
             formats,
             has_precision: unit.is_some(),
-            checks_periods: !options.period_start && !matches!(given, Some(TimeFormat::Pattern(_))),
+            checks_periods: !options.period_start
+                && !matches!(explicit_format, Some(TimeFormat::Pattern(_))),
             supporting_rows: 0,
             periods: PeriodDetector::default(),
             first_time: None,
@@ -244,13 +249,17 @@ impl TimeDetector {
             return Err(CsvError::UnreadableTime { column, cell });
         }
         // The names of the columns say more than their digits.
-        let is_named = matches!(self.candidates[0].parser.format, TimeFormat::Pattern(_));
-        let disagree = self
+        let is_from_column_names =
+            matches!(self.candidates[0].parser.format, TimeFormat::Pattern(_));
+        let formats_disagree = self
             .candidates
             .windows(2)
             .any(|pair| pair[0].timeline.digest != pair[1].timeline.digest);
-        if let Some(cell) = self.first_disagreement.filter(|_| disagree && !is_named) {
-            let choice = |candidate: &Candidate| {
+        if let Some(cell) = self
+            .first_disagreement
+            .filter(|_| formats_disagree && !is_from_column_names)
+        {
+            let choice = |candidate: &FormatCandidate| {
                 format!(
                     "--time-format '{}'",
                     candidate.parser.format.option_value(&cell.value)
@@ -268,7 +277,7 @@ impl TimeDetector {
                 choices,
             });
         }
-        let Candidate {
+        let FormatCandidate {
             parser,
             mut timeline,
             implausible,
@@ -279,13 +288,13 @@ impl TimeDetector {
         if let Some(cell) = self.first_contradiction.or(implausible) {
             return Err(CsvError::MixedTimes { column, cell });
         }
-        match timeline.abbreviation.take() {
+        match timeline.bad_abbreviation.take() {
             Some(cell) => Err(CsvError::ZoneAbbreviation { column, cell }),
             None => Ok((parser, timeline)),
         }
     }
 }
 
-fn time_cell(row: &RowBuffer<'_>) -> Cell {
-    Cell::new(row.record.line, row.time())
+fn time_cell(row: &RowBuffer<'_>) -> ExampleCell {
+    ExampleCell::new(row.record.line, row.time())
 }

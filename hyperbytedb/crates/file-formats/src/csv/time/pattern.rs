@@ -6,10 +6,10 @@
 use chrono::format::{Fixed, Item, Numeric, Parsed, StrftimeItems, parse_and_remainder};
 use chrono::{DateTime, NaiveDate};
 
-use super::date::{Scanner, TimeOfDay};
-use super::zone::{LocalTime, Zone, ZoneSuffix};
+use super::date::{TimeOfDay, TimeScanner};
+use super::zone::{LocalTime, TimeZoneSpec, ZoneSuffix};
 
-const UNKNOWN: &str = "use s, ms, us, ns, days, dmy, mdy, ymd, or a pattern with a year, such as %d.%m.%Y %H:%M or dd.MM.yyyy HH:mm";
+const UNKNOWN_FORMAT_MESSAGE: &str = "use s, ms, us, ns, days, dmy, mdy, ymd, or a pattern with a year, such as %d.%m.%Y %H:%M or dd.MM.yyyy HH:mm";
 
 /// The elements of Go's layouts. An element precedes those that it starts with.
 const GO_ELEMENTS: [(&str, &str); 28] = [
@@ -45,9 +45,9 @@ const GO_ELEMENTS: [(&str, &str); 28] = [
 
 /// A pattern in which every part takes effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pattern(Vec<Item<'static>>);
+pub struct TimePattern(Vec<Item<'static>>);
 
-impl Pattern {
+impl TimePattern {
     /// Parses a pattern such as `%d.%m.%Y` or `dd.MM.yyyy`. The error is the reason why it is invalid.
     pub fn from_option(text: &str) -> Result<Self, &'static str> {
         if text.contains('%') {
@@ -81,7 +81,7 @@ impl Pattern {
         let pattern = Self(
             StrftimeItems::new(text)
                 .parse_to_owned()
-                .map_err(|_| UNKNOWN)?,
+                .map_err(|_| UNKNOWN_FORMAT_MESSAGE)?,
         );
         pattern.check().map(|()| pattern)
     }
@@ -92,7 +92,7 @@ impl Pattern {
             Day, Hour, Hour12, IsoWeek, IsoYear, Minute, Month, Ordinal, Second, Timestamp, Year,
             YearMod100,
         };
-        let has = |parts: &[Numeric]| {
+        let has_numeric = |parts: &[Numeric]| {
             self.0
                 .iter()
                 .any(|item| matches!(item, Item::Numeric(part, _) if parts.contains(part)))
@@ -102,16 +102,18 @@ impl Pattern {
                 .iter()
                 .any(|item| matches!(item, Item::Fixed(part) if parts.contains(part)))
         };
-        let has_month = has(&[Month]) || has_fixed(&[Fixed::ShortMonthName, Fixed::LongMonthName]);
-        let has_week = has(&[IsoWeek, Numeric::WeekFromSun, Numeric::WeekFromMon]);
-        let has_half = has_fixed(&[Fixed::LowerAmPm, Fixed::UpperAmPm]);
-        let has_hour = has(&[Hour, Hour12]);
-        let has_year = has(&[Year, YearMod100, IsoYear, Numeric::IsoYearMod100]);
+        let has_month =
+            has_numeric(&[Month]) || has_fixed(&[Fixed::ShortMonthName, Fixed::LongMonthName]);
+        let has_week = has_numeric(&[IsoWeek, Numeric::WeekFromSun, Numeric::WeekFromMon]);
+        let has_am_pm = has_fixed(&[Fixed::LowerAmPm, Fixed::UpperAmPm]);
+        let has_hour = has_numeric(&[Hour, Hour12]);
+        let has_year = has_numeric(&[Year, YearMod100, IsoYear, Numeric::IsoYearMod100]);
         if has_fixed(&[Fixed::RFC3339, Fixed::RFC2822]) {
             Ok(())
-        } else if has(&[Timestamp]) {
-            let has_more = has_year || has_month || has_hour || has(&[Day, Minute, Second]);
-            if has_more {
+        } else if has_numeric(&[Timestamp]) {
+            let has_other_parts =
+                has_year || has_month || has_hour || has_numeric(&[Day, Minute, Second]);
+            if has_other_parts {
                 Err(
                     "%s is a complete timestamp and cannot be combined with a date or a time of day",
                 )
@@ -119,14 +121,16 @@ impl Pattern {
                 Ok(())
             }
         } else if !has_year {
-            Err(UNKNOWN)
-        } else if has(&[Hour12]) && !has_half {
+            Err(UNKNOWN_FORMAT_MESSAGE)
+        } else if has_numeric(&[Hour12]) && !has_am_pm {
             Err("a 12-hour clock needs AM or PM; add %p, or use %H for a 24-hour clock")
-        } else if (has(&[Minute]) || has_half) && !has_hour {
+        } else if (has_numeric(&[Minute]) || has_am_pm) && !has_hour {
             Err("the pattern has no hour; %m is the month and %M the minute")
-        } else if has(&[Second]) && !has(&[Minute]) {
+        } else if has_numeric(&[Second]) && !has_numeric(&[Minute]) {
             Err("the pattern has seconds but no minute; %m is the month and %M the minute")
-        } else if has(&[Day]) && !has_month || has_hour && !has(&[Day, Ordinal]) && !has_week {
+        } else if has_numeric(&[Day]) && !has_month
+            || has_hour && !has_numeric(&[Day, Ordinal]) && !has_week
+        {
             Err("the pattern lacks the month or the day")
         } else {
             Ok(())
@@ -135,9 +139,9 @@ impl Pattern {
 
     pub fn parse<'a>(&self, text: &'a str) -> Option<LocalTime<'a>> {
         let mut parsed = Parsed::new();
-        let mut scanner = Scanner(text);
+        let mut scanner = TimeScanner(text);
         let mut items = self.0.as_slice();
-        let (mut ends_day, mut suffix) = (false, None);
+        let (mut is_hour_24, mut suffix) = (false, None);
         while let [item, rest @ ..] = items {
             let follows_digit = text[..text.len() - scanner.0.len()]
                 .ends_with(|letter: char| letter.is_ascii_digit());
@@ -158,9 +162,9 @@ impl Pattern {
                     } else {
                         parse_hour(&mut scanner, &mut items, &mut parsed)?
                     };
-                    ends_day = hour == 24;
+                    is_hour_24 = hour == 24;
                     parsed
-                        .set_hour(if ends_day { 0 } else { hour.into() })
+                        .set_hour(if is_hour_24 { 0 } else { hour.into() })
                         .ok()?;
                 }
                 Item::Numeric(Numeric::Nanosecond, _) => {
@@ -184,7 +188,7 @@ impl Pattern {
         let nanosecond = parsed.nanosecond().unwrap_or(0);
         if let Some(seconds) = parsed.timestamp() {
             let utc = DateTime::from_timestamp(seconds, nanosecond)?.naive_utc();
-            return Some((utc, Some(ZoneSuffix::Zone(Zone::UTC))));
+            return Some((utc, Some(ZoneSuffix::Zone(TimeZoneSpec::UTC))));
         }
         // Without seconds, the digits would be decimals of a minute or of an hour.
         if nanosecond > 0 && parsed.second().is_none() {
@@ -192,16 +196,16 @@ impl Pattern {
         }
         let hour = parsed.hour_div_12().unwrap_or(0) * 12 + parsed.hour_mod_12().unwrap_or(0);
         let time = TimeOfDay {
-            hour: if ends_day { 24 } else { hour },
+            hour: if is_hour_24 { 24 } else { hour },
             minute: parsed.minute().unwrap_or(0),
             second: parsed.second().unwrap_or(0),
             nanosecond,
         };
         let offset = parsed
             .offset()
-            .map(|east| ZoneSuffix::Zone(Zone::Fixed(east)));
+            .map(|offset_seconds| ZoneSuffix::Zone(TimeZoneSpec::Fixed(offset_seconds)));
         Some((
-            time.on(complete_date(parsed)?)?,
+            time.on_date(complete_date(parsed)?)?,
             offset.or(suffix).or_else(|| self.literal_zone()),
         ))
     }
@@ -209,7 +213,7 @@ impl Pattern {
     /// A pattern that ends with a literal `Z` or `UTC` describes times in UTC.
     fn literal_zone(&self) -> Option<ZoneSuffix<'static>> {
         let is_utc = matches!(self.0.last()?, Item::OwnedLiteral(text) if matches!(&**text, "Z" | "UTC" | "GMT"));
-        is_utc.then_some(ZoneSuffix::Zone(Zone::UTC))
+        is_utc.then_some(ZoneSuffix::Zone(TimeZoneSpec::UTC))
     }
 }
 
@@ -224,21 +228,21 @@ fn is_zero_padded(part: &Numeric) -> bool {
 /// Parses an hour that starts a run of digits. For `%H%M` and `%H%M%S` it also consumes the items after it, because
 /// loggers and spreadsheets drop leading zeros there: `115` is 01:15, and `30` is 00:30.
 fn parse_hour(
-    scanner: &mut Scanner<'_>,
+    scanner: &mut TimeScanner<'_>,
     items: &mut &[Item<'static>],
     parsed: &mut Parsed,
 ) -> Option<u32> {
-    let is_part = |(item, part): &(&Item<'_>, Numeric)| matches!(item, Item::Numeric(found, _) if found == part);
+    let is_part = |(item, part): &(&Item<'_>, Numeric)| matches!(item, Item::Numeric(actual, _) if actual == part);
     let parts = items
         .iter()
         .zip([Numeric::Minute, Numeric::Second])
         .take_while(is_part)
         .count();
-    let mut after = Scanner(scanner.0);
-    let digits = after.take_while(|byte| byte.is_ascii_digit());
+    let mut lookahead = TimeScanner(scanner.0);
+    let digits = lookahead.take_while(|byte| byte.is_ascii_digit());
     // The parts may be columns of their own, which are joined by spaces.
     let is_separate = digits.len() <= 2
-        && after
+        && lookahead
             .0
             .trim_start()
             .starts_with(|letter: char| letter.is_ascii_digit());
@@ -251,7 +255,7 @@ fn parse_hour(
         clock /= 100;
     }
     parsed.set_minute((clock % 100).into()).ok()?;
-    (*scanner, *items) = (after, &items[parts..]);
+    (*scanner, *items) = (lookahead, &items[parts..]);
     Some(clock / 100)
 }
 
@@ -275,7 +279,7 @@ fn complete_date(mut parsed: Parsed) -> Option<NaiveDate> {
 /// Translates a pattern such as `yyyy-MM-dd'T'HH:mm` to `strftime`.
 fn translate_letters(pattern: &str) -> String {
     let unquoted = || pattern.split('\'').step_by(2);
-    let has_half = unquoted().any(|part| part.contains(['a', 'A']) || part.contains("tt"));
+    let has_am_pm = unquoted().any(|part| part.contains(['a', 'A']) || part.contains("tt"));
     let mut out = String::new();
     let mut previous = "";
     for (index, mut rest) in pattern.split('\'').enumerate() {
@@ -296,7 +300,7 @@ fn translate_letters(pattern: &str) -> String {
                 ('D', 3) => "%j",
                 ('E', _) | ('d', 3..) => "%A",
                 ('d' | 'D', _) => "%d",
-                ('h', _) if has_half => "%I",
+                ('h', _) if has_am_pm => "%I",
                 ('H' | 'h', _) => "%H",
                 ('S' | 's' | 'f', _) if previous == "%S" => "%f",
                 ('s' | 'S', _) => "%S",

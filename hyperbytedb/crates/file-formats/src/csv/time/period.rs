@@ -1,16 +1,16 @@
 //! Periods such as `06:00-06:15`, whose end is easily taken for a UTC offset.
 
-use super::date::Scanner;
-use crate::csv::error::Cell;
+use super::date::TimeScanner;
+use crate::csv::error::ExampleCell;
 
 /// A few shifts may well end at the same time.
-const OFFSET_VOTES_MIN: i64 = 8;
+const MIN_OFFSET_VOTES: i64 = 8;
 
 /// Distinguishes a column of periods from one of times with offsets. An offset is constant when the time changes, but
 /// the end of a period is not.
 #[derive(Default)]
 pub(super) struct PeriodDetector {
-    first: Option<Cell>,
+    first: Option<ExampleCell>,
     previous: Option<(u32, u32)>,
     /// The changes of the start in which the end stayed, minus those in which it did not.
     offset_votes: i64,
@@ -18,10 +18,11 @@ pub(super) struct PeriodDetector {
 
 impl PeriodDetector {
     pub(super) fn observe(&mut self, line: u64, text: &str) {
-        let Some((start, end)) = bounds(text) else {
+        let Some((start, end)) = parse_period_minutes(text) else {
             return;
         };
-        self.first.get_or_insert_with(|| Cell::new(line, text));
+        self.first
+            .get_or_insert_with(|| ExampleCell::new(line, text));
         if let Some(previous) = self
             .previous
             .replace((start, end))
@@ -32,13 +33,13 @@ impl PeriodDetector {
     }
 
     /// An example, if the times may be periods.
-    pub(super) fn finish(self) -> Option<Cell> {
-        self.first.filter(|_| self.offset_votes < OFFSET_VOTES_MIN)
+    pub(super) fn finish(self) -> Option<ExampleCell> {
+        self.first.filter(|_| self.offset_votes < MIN_OFFSET_VOTES)
     }
 }
 
 /// The minutes of the day in `… 06:00-06:15`. With seconds or a `T` the text is a timestamp from a program.
-fn bounds(text: &str) -> Option<(u32, u32)> {
+fn parse_period_minutes(text: &str) -> Option<(u32, u32)> {
     let tail = &text.as_bytes()[text.len().saturating_sub(8)..];
     // An en dash ends with this byte.
     if !tail.iter().any(|byte| matches!(byte, b'-' | 0x93)) {
@@ -54,30 +55,30 @@ fn bounds(text: &str) -> Option<(u32, u32)> {
 }
 
 /// One end of a period.
-struct Bound<'a> {
+struct PeriodBound<'a> {
     /// The text up to the end of the time of day.
     time: &'a str,
     /// The minutes on a 12-hour dial.
-    dial: u32,
+    minutes_12h: u32,
     is_afternoon: Option<bool>,
     /// The text after the time of day and its AM or PM.
     rest: &'a str,
 }
 
-impl<'a> Bound<'a> {
+impl<'a> PeriodBound<'a> {
     fn parse(text: &'a str) -> Option<Self> {
-        let before =
+        let prefix =
             text[..text.find(':')?].trim_end_matches(|letter: char| letter.is_ascii_digit());
-        let mut scanner = Scanner(&text[before.len()..]);
+        let mut scanner = TimeScanner(&text[prefix.len()..]);
         let hour = scanner.two_digits()?;
         scanner.0 = scanner.0.strip_prefix(':')?;
         let minute = scanner.two_digits()?;
         scanner.take_while(|byte| matches!(byte, b':' | b'.' | b'0'..=b'9'));
         let time = &text[..text.len() - scanner.0.len()];
-        let is_afternoon = scanner.half_of_day();
+        let is_afternoon = scanner.am_pm();
         Some(Self {
             time,
-            dial: hour % 12 * 60 + minute,
+            minutes_12h: hour % 12 * 60 + minute,
             is_afternoon,
             rest: scanner.0,
         })
@@ -91,13 +92,14 @@ pub fn period_start(text: &str) -> Option<String> {
         .iter()
         .find_map(|separator| text.split_once(separator));
     let unspaced = || {
-        let start = Bound::parse(text)?;
+        let start = PeriodBound::parse(text)?;
         let is_timestamp = start.time.contains('T') && start.time.matches(':').count() > 1;
         let end = start.rest.strip_prefix('-').filter(|_| !is_timestamp)?;
         Some((&text[..text.len() - start.rest.len()], end))
     };
     let (start_text, end_text) = spaced.or_else(unspaced)?;
-    let (Some(start), Some(end)) = (Bound::parse(start_text), Bound::parse(end_text)) else {
+    let (Some(start), Some(end)) = (PeriodBound::parse(start_text), PeriodBound::parse(end_text))
+    else {
         let are_dates =
             !text.contains(':') && end_text.ends_with(|letter: char| letter.is_ascii_digit());
         return are_dates.then(|| start_text.trim_end().to_string());
@@ -105,15 +107,15 @@ pub fn period_start(text: &str) -> Option<String> {
     // `11:45-12:00 PM` starts in the morning.
     let is_afternoon = start.is_afternoon.or(end
         .is_afternoon
-        .map(|at_end| at_end == (start.dial < end.dial)));
-    let half = is_afternoon.map_or("", |is_afternoon| if is_afternoon { " PM" } else { " AM" });
+        .map(|end_is_afternoon| end_is_afternoon == (start.minutes_12h < end.minutes_12h)));
+    let am_pm = is_afternoon.map_or("", |is_afternoon| if is_afternoon { " PM" } else { " AM" });
     let zone = if start.rest.is_empty() {
         end.rest
     } else {
         start.rest
     };
     let start = format!(
-        "{}{half} {}",
+        "{}{am_pm} {}",
         start.time,
         zone.trim_matches([' ', '(', ')'])
     );

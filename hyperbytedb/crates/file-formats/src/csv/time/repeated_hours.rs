@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, HashMap};
 
 use foldhash::fast::RandomState;
 
-use super::zone::Instant;
+use super::zone::ParsedTime;
 
 /// Limits the memory for series, and for their repeated hours. Hours beyond the limit remain unresolved.
-const ENTRIES_MAX: usize = 1 << 20;
+const MAX_ENTRIES: usize = 1 << 20;
 
 /// One of the two occurrences of a local time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub enum Occurrence {
 
 /// The direction of the times in a series.
 #[derive(Default)]
-struct Trend {
+struct SeriesTrend {
     last: Option<i64>,
     rises: u64,
     falls: u64,
@@ -37,12 +37,12 @@ struct Trend {
 
 /// The steps of one kind between successive rows.
 #[derive(Default)]
-struct Steps {
+struct StepCounter {
     count: u64,
     last_line: u64,
 }
 
-impl Steps {
+impl StepCounter {
     fn record(&mut self, line: u64) {
         self.count += 1;
         self.last_line = line;
@@ -52,25 +52,25 @@ impl Steps {
 /// Successive rows of one series in one repeated hour. A later block of the file that has the hour again is another one.
 #[derive(Default)]
 struct RepeatedHour {
-    rises: Steps,
-    falls: Steps,
-    duplicates: Steps,
+    rises: StepCounter,
+    falls: StepCounter,
+    duplicates: StepCounter,
 }
 
 /// Follows the order of the rows in each series.
 #[derive(Default)]
 pub struct RepeatedHours {
-    trends: HashMap<u64, Trend, RandomState>,
+    trends: HashMap<u64, SeriesTrend, RandomState>,
     /// By series and first line.
     hours: BTreeMap<(u64, u64), RepeatedHour>,
     first_untracked_line: Option<u64>,
 }
 
 impl RepeatedHours {
-    pub fn observe(&mut self, series: u64, line: u64, instant: Instant) {
+    pub fn observe(&mut self, series: u64, line: u64, instant: ParsedTime) {
         let time = instant.earliest();
-        let is_repeated = matches!(instant, Instant::Repeated { .. });
-        let is_full = self.trends.len().max(self.hours.len()) >= ENTRIES_MAX;
+        let is_repeated = matches!(instant, ParsedTime::Repeated { .. });
+        let is_full = self.trends.len().max(self.hours.len()) >= MAX_ENTRIES;
         if is_full && is_repeated {
             self.first_untracked_line.get_or_insert(line);
         }
@@ -81,15 +81,17 @@ impl RepeatedHours {
         let step = trend.last.replace(time).map(|last| time.cmp(&last));
         trend.rises += u64::from(step == Some(Ordering::Greater));
         trend.falls += u64::from(step == Some(Ordering::Less));
-        let Instant::Repeated { day, .. } = instant else {
+        let ParsedTime::Repeated { day, .. } = instant else {
             trend.has_duplicates |= step == Some(Ordering::Equal);
             trend.current_hour = None;
             return;
         };
-        let continued = trend.current_hour.filter(|(current, _)| *current == day);
-        let (_, first_line) = *trend.current_hour.insert(continued.unwrap_or((day, line)));
+        let ongoing_hour = trend.current_hour.filter(|(current, _)| *current == day);
+        let (_, first_line) = *trend
+            .current_hour
+            .insert(ongoing_hour.unwrap_or((day, line)));
         let hour = self.hours.entry((series, first_line)).or_default();
-        match step.filter(|_| continued.is_some()) {
+        match step.filter(|_| ongoing_hour.is_some()) {
             Some(Ordering::Greater) => hour.rises.record(line),
             Some(Ordering::Less) => hour.falls.record(line),
             Some(Ordering::Equal) => hour.duplicates.record(line),

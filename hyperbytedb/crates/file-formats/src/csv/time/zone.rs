@@ -8,7 +8,7 @@ use crate::csv::number::is_digits;
 
 /// A time in nanoseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Instant {
+pub enum ParsedTime {
     Exact(i64),
     /// A local time that occurs twice, because clocks are set back on this local day.
     Repeated {
@@ -18,7 +18,7 @@ pub enum Instant {
     },
 }
 
-impl Instant {
+impl ParsedTime {
     pub fn earliest(self) -> i64 {
         match self {
             Self::Exact(time) | Self::Repeated { earlier: time, .. } => time,
@@ -38,7 +38,7 @@ pub enum TimeError {
 
 /// A time zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Zone {
+pub enum TimeZoneSpec {
     Named(Tz),
     /// Seconds east of UTC.
     Fixed(i32),
@@ -47,7 +47,7 @@ pub enum Zone {
 /// What a time says about its zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ZoneSuffix<'a> {
-    Zone(Zone),
+    Zone(TimeZoneSpec),
     /// An abbreviation such as `CEST`. It does not identify an offset: `CST` and `IST` have three meanings each.
     Abbreviation(&'a str),
 }
@@ -66,16 +66,18 @@ impl<'a> ZoneSuffix<'a> {
                 .filter(|_| name.bytes().all(|byte| byte.is_ascii_uppercase()) && name.len() > 2)
         };
         if let Some(offset) = parse_offset(text).or_else(named_offset) {
-            return Some(Self::Zone(Zone::Fixed(offset)));
+            return Some(Self::Zone(TimeZoneSpec::Fixed(offset)));
         }
         if (3..=5).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_uppercase()) {
             return Some(Self::Abbreviation(text));
         }
-        text.parse().ok().map(|zone| Self::Zone(Zone::Named(zone)))
+        text.parse()
+            .ok()
+            .map(|zone| Self::Zone(TimeZoneSpec::Named(zone)))
     }
 }
 
-impl Zone {
+impl TimeZoneSpec {
     pub const UTC: Self = Self::Fixed(0);
 
     /// Parses a name such as `Europe/Berlin`, or an offset.
@@ -90,7 +92,7 @@ impl Zone {
         self,
         local: NaiveDateTime,
         suffix: Option<ZoneSuffix<'_>>,
-    ) -> Result<Instant, TimeError> {
+    ) -> Result<ParsedTime, TimeError> {
         let (zone, abbreviation) = match suffix {
             None => (self, None),
             Some(ZoneSuffix::Zone(zone)) => (zone, None),
@@ -99,10 +101,11 @@ impl Zone {
         let zone = match zone {
             Self::Named(zone) => zone,
             Self::Fixed(_) if abbreviation.is_some() => return Err(TimeError::Abbreviation),
-            Self::Fixed(east) => {
+            Self::Fixed(offset_seconds) => {
                 let time = local.and_utc().timestamp_nanos_opt();
-                let time = time.and_then(|time| time.checked_sub(i64::from(east) * SECOND));
-                return time.map(Instant::Exact).ok_or(TimeError::Unreadable);
+                let time =
+                    time.and_then(|time| time.checked_sub(i64::from(offset_seconds) * SECOND));
+                return time.map(ParsedTime::Exact).ok_or(TimeError::Unreadable);
             }
         };
         let nanoseconds =
@@ -125,13 +128,13 @@ impl Zone {
             abbreviation.is_none_or(|name| time.offset().abbreviation() == Some(name))
         };
         match (fits(earlier), fits(later)) {
-            (true, true) if earlier != later => Ok(Instant::Repeated {
+            (true, true) if earlier != later => Ok(ParsedTime::Repeated {
                 earlier: nanoseconds(earlier)?,
                 later: nanoseconds(later)?,
                 day: local.num_days_from_ce(),
             }),
-            (true, _) => nanoseconds(earlier).map(Instant::Exact),
-            (_, true) => nanoseconds(later).map(Instant::Exact),
+            (true, _) => nanoseconds(earlier).map(ParsedTime::Exact),
+            (_, true) => nanoseconds(later).map(ParsedTime::Exact),
             _ => Err(TimeError::Abbreviation),
         }
     }
@@ -140,10 +143,10 @@ impl Zone {
     pub fn local(self, time: i64) -> NaiveDateTime {
         match self {
             Self::Named(zone) => zone.timestamp_nanos(time).naive_local(),
-            Self::Fixed(east) => {
-                DateTime::from_timestamp_nanos(time.saturating_add(i64::from(east) * SECOND))
-                    .naive_utc()
-            }
+            Self::Fixed(offset_seconds) => DateTime::from_timestamp_nanos(
+                time.saturating_add(i64::from(offset_seconds) * SECOND),
+            )
+            .naive_utc(),
         }
     }
 }

@@ -58,11 +58,11 @@ impl From<PageOrigin> for OriginError {
 
 /// The decision about a request.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum OriginVerdict {
     Allow,
     /// The request may read, but must not change anything.
     ReadOnly,
-    Refuse(OriginError),
+    Reject(OriginError),
 }
 
 /// The pages that may use a node, and the facts about its listener that rule out DNS rebinding.
@@ -74,48 +74,49 @@ pub struct OriginPolicy {
 }
 
 impl OriginPolicy {
-    pub(super) fn decide<B>(&self, request: &Request<B>) -> Verdict {
+    pub(super) fn decide<B>(&self, request: &Request<B>) -> OriginVerdict {
         if self.allowed.allows_all() {
-            return Verdict::Allow;
+            return OriginVerdict::Allow;
         }
         let headers = request.headers();
-        let Some(page) = text(headers, ORIGIN).or_else(|| text(headers, REFERER)) else {
+        let Some(page) = header_text(headers, ORIGIN).or_else(|| header_text(headers, REFERER))
+        else {
             return self.decide_without_page(request);
         };
         let page = PageOrigin::parse(page);
         let is_trusted = match &page {
             PageOrigin::Site(site) => site.is_local() || self.is_own_site(site, request),
-            PageOrigin::Opaque => text(headers, FETCH_SITE) == Some("same-origin"),
+            PageOrigin::Opaque => header_text(headers, FETCH_SITE) == Some("same-origin"),
         };
         if is_trusted || self.allowed.contains(&page) {
-            return Verdict::Allow;
+            return OriginVerdict::Allow;
         }
-        Verdict::Refuse(page.into())
+        OriginVerdict::Reject(page.into())
     }
 
-    fn decide_without_page<B>(&self, request: &Request<B>) -> Verdict {
+    fn decide_without_page<B>(&self, request: &Request<B>) -> OriginVerdict {
         let headers = request.headers();
-        match text(headers, FETCH_SITE) {
-            Some("same-origin") => return Verdict::Allow,
+        match header_text(headers, FETCH_SITE) {
+            Some("same-origin") => return OriginVerdict::Allow,
             // The user has opened an address, but it may have been a foreign one that redirects here.
-            Some("none") => return Verdict::ReadOnly,
-            Some(_) => return Verdict::Refuse(OriginError::UnknownPage),
+            Some("none") => return OriginVerdict::ReadOnly,
+            Some(_) => return OriginVerdict::Reject(OriginError::UnknownPage),
             None => {}
         }
         let may_lack_origin = matches!(*request.method(), Method::GET | Method::HEAD);
         if !may_lack_origin || !is_browser(headers) {
-            return Verdict::Allow;
+            return OriginVerdict::Allow;
         }
         if let Some(page) = self.rebindable_origin(request) {
-            return Verdict::Refuse(page.into());
+            return OriginVerdict::Reject(page.into());
         }
         if headers.contains_key(CONSOLE) {
-            return Verdict::Allow;
+            return OriginVerdict::Allow;
         }
-        if text(headers, ACCEPT).is_some_and(|accepted| accepted.starts_with("image/")) {
-            return Verdict::Refuse(OriginError::UnknownPage);
+        if header_text(headers, ACCEPT).is_some_and(|accepted| accepted.starts_with("image/")) {
+            return OriginVerdict::Reject(OriginError::UnknownPage);
         }
-        Verdict::ReadOnly
+        OriginVerdict::ReadOnly
     }
 
     /// Returns true if a page comes from this node or from the proxy in front of it.
@@ -123,8 +124,8 @@ impl OriginPolicy {
         let headers = request.headers();
         let mut authorities = authority(request)
             .into_iter()
-            .chain(text(headers, FORWARDED_HOST));
-        let is_same_origin = text(headers, FETCH_SITE) == Some("same-origin")
+            .chain(header_text(headers, FORWARDED_HOST));
+        let is_same_origin = header_text(headers, FETCH_SITE) == Some("same-origin")
             || headers.contains_key(CONSOLE)
             || authorities
                 .any(|host| Site::from_authority(&page.scheme, host).as_ref() == Some(page));
@@ -159,11 +160,11 @@ fn is_browser(headers: &HeaderMap) -> bool {
     if headers.contains_key(FETCH_MODE) {
         return false;
     }
-    let agent = text(headers, USER_AGENT).unwrap_or_default();
+    let agent = header_text(headers, USER_AGENT).unwrap_or_default();
     let is_program = agent.contains("PowerShell") || agent.contains("compatible;");
     // Some browsers let a page replace `User-Agent`, but none lets it remove these two headers.
-    let has_browser_headers =
-        headers.contains_key(ACCEPT_LANGUAGE) && text(headers, CONNECTION) == Some("keep-alive");
+    let has_browser_headers = headers.contains_key(ACCEPT_LANGUAGE)
+        && header_text(headers, CONNECTION) == Some("keep-alive");
     has_browser_headers || (agent.starts_with("Mozilla/") && !is_program)
 }
 
@@ -173,11 +174,11 @@ fn authority<B>(request: &Request<B>) -> Option<&str> {
         .uri()
         .authority()
         .map(|authority| authority.as_str());
-    in_uri.or_else(|| text(request.headers(), HOST))
+    in_uri.or_else(|| header_text(request.headers(), HOST))
 }
 
 /// The value of a header. One that is not ASCII counts as empty, not as absent.
-fn text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
+fn header_text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
     let value = headers.get(name)?;
     Some(value.to_str().unwrap_or_default())
 }

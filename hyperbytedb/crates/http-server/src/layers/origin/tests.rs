@@ -12,7 +12,7 @@ fn policy(allowed: &[&str]) -> OriginPolicy {
 }
 
 /// Decides on a request that is written as `METHOD host | name: value | …`.
-fn decide(policy: &OriginPolicy, head: &str) -> Verdict {
+fn decide(policy: &OriginPolicy, head: &str) -> OriginVerdict {
     let mut parts = head.split(" | ");
     let (method, host) = parts.next().unwrap().split_once(' ').unwrap();
     let mut request = Request::builder().method(method).header(HOST, host);
@@ -52,9 +52,9 @@ const FOREIGN: &[&str] = &[
 ];
 
 #[test]
-fn foreign_pages_are_refused_with_the_name_of_the_key() {
+fn foreign_page_rejection_names_config_key() {
     for head in FOREIGN {
-        let Verdict::Refuse(error) = decide(&policy(&["https://other.example"]), head) else {
+        let OriginVerdict::Reject(error) = decide(&policy(&["https://other.example"]), head) else {
             panic!("{head}");
         };
         assert!(error.to_string().contains("server.allowed_origins"));
@@ -62,14 +62,18 @@ fn foreign_pages_are_refused_with_the_name_of_the_key() {
 }
 
 #[test]
-fn a_star_allows_every_page() {
+fn wildcard_allows_every_page() {
     for head in FOREIGN {
-        assert_eq!(decide(&policy(&["*"]), head), Verdict::Allow, "{head}");
+        assert_eq!(
+            decide(&policy(&["*"]), head),
+            OriginVerdict::Allow,
+            "{head}"
+        );
     }
 }
 
 #[test]
-fn programs_and_the_console_are_allowed_by_default() {
+fn programs_and_console_are_allowed_by_default() {
     for head in [
         "POST db.example:8086 | user-agent: Telegraf/1.36",
         "POST db.example:8086 | browser",
@@ -86,7 +90,7 @@ fn programs_and_the_console_are_allowed_by_default() {
         "POST 127.0.0.1:8086 | origin: http://db.example | x-hyperbytedb-console: 1",
         "POST db.example | origin: http://db.example | x-forwarded-for: 10.0.0.2",
     ] {
-        assert_eq!(decide(&policy(&[]), head), Verdict::Allow, "{head}");
+        assert_eq!(decide(&policy(&[]), head), OriginVerdict::Allow, "{head}");
     }
 }
 
@@ -109,26 +113,30 @@ fn local_pages_are_allowed_by_default() {
         for header in ["origin", "referer"] {
             let head =
                 format!("GET db.example | sec-fetch-site: cross-site | {header}: http://{host}");
-            assert_eq!(decide(&policy(&[]), &head), Verdict::Allow, "{head}");
+            assert_eq!(decide(&policy(&[]), &head), OriginVerdict::Allow, "{head}");
         }
     }
 }
 
 #[test]
-fn requests_of_unknown_pages_may_only_read() {
+fn unknown_page_requests_are_read_only() {
     for head in [
         "GET 10.0.0.1:8086 | browser",
         "GET nas:8086 | browser | accept: text/html",
         "GET 127.0.0.1:8086 | browser | sec-fetch-site: none",
     ] {
-        assert_eq!(decide(&policy(&[]), head), Verdict::ReadOnly, "{head}");
+        assert_eq!(
+            decide(&policy(&[]), head),
+            OriginVerdict::ReadOnly,
+            "{head}"
+        );
     }
 }
 
 #[test]
-fn a_listed_origin_matches_by_scheme_host_and_port() {
+fn listed_origin_matches_by_scheme_host_and_port() {
     let policy = policy(&["HTTPS://App.example:443/", "http://db.example:8086"]);
-    let is_allowed = |head: &str| decide(&policy, head) == Verdict::Allow;
+    let is_allowed = |head: &str| decide(&policy, head) == OriginVerdict::Allow;
     assert!(is_allowed("POST nas | origin: https://app.example"));
     assert!(is_allowed("GET nas | referer: https://app.example/a?b"));
     assert!(is_allowed(
@@ -140,23 +148,26 @@ fn a_listed_origin_matches_by_scheme_host_and_port() {
 }
 
 #[test]
-fn the_listener_decides_whether_a_public_name_can_be_rebound() {
+fn rebinding_check_depends_on_tls_and_port() {
     let with_tls = OriginPolicy {
         uses_tls: true,
         ..policy(&[])
     };
     let head = "GET db.example:8086 | browser";
-    assert_eq!(decide(&with_tls, head), Verdict::ReadOnly);
+    assert_eq!(decide(&with_tls, head), OriginVerdict::ReadOnly);
     let on_port_80 = OriginPolicy {
         port: 80,
         ..policy(&[])
     };
     let head = "POST evil.example | origin: http://evil.example | x-forwarded-for: 10.0.0.2";
-    assert!(matches!(decide(&on_port_80, head), Verdict::Refuse(_)));
+    assert!(matches!(
+        decide(&on_port_80, head),
+        OriginVerdict::Reject(_)
+    ));
 }
 
 #[test]
-fn entries_that_could_never_match_are_invalid() {
+fn malformed_origin_entries_are_rejected() {
     for entry in [
         "",
         "app.example",

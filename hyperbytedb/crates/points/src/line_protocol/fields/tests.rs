@@ -19,7 +19,7 @@ fn fields_text() -> impl Strategy<Value = String> {
     (proptest::collection::vec(field, 1..5), end).prop_map(|(fields, end)| fields.join(",") + end)
 }
 
-fn key_and_value<'a>(field: &Field<'a>) -> (&'a [u8], Value<'a>) {
+fn key_and_value<'a>(field: &ParsedField<'a>) -> (&'a [u8], ParsedValue<'a>) {
     match field.key {
         FieldKey::Plain(key) | FieldKey::Escaped(key) => (key, field.value),
         FieldKey::Column(_) => unreachable!("no labels were given"),
@@ -30,9 +30,9 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(20_000))]
 
     #[test]
-    fn both_ways_read_the_same(text in fields_text()) {
+    fn fast_path_agrees_with_two_pass_parser(text in fields_text()) {
         let line = format!("m {text}");
-        let scan = FieldScan { line: line.as_bytes(), key_end: 1, unsigned: true };
+        let scan = FieldScanner { line: line.as_bytes(), key_end: 1, allow_unsigned: true };
         let mut fast = Vec::new();
         if let Some(end) = scan.scan_plain(2, std::iter::empty(), &mut fast) {
             let mut slow = Vec::new();

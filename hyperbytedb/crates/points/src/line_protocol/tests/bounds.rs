@@ -17,7 +17,7 @@ fn column_bytes(batch: &Batch) -> usize {
 }
 
 #[test]
-fn fields_that_rows_do_not_share_stay_small() {
+fn sparse_fields_use_bounded_memory() {
     let rows = 20_000;
     let body: String = (0..rows).map(|row| format!("m f{row}=1 {row}\n")).collect();
     let decoded = decode_text(&body);
@@ -31,8 +31,8 @@ fn fields_that_rows_do_not_share_stay_small() {
 }
 
 #[test]
-fn one_wide_row_among_narrow_ones_stays_small() {
-    let wide: Vec<String> = (0..5000).map(|at| format!("f{at}=1")).collect();
+fn wide_row_among_narrow_rows_uses_bounded_memory() {
+    let wide: Vec<String> = (0..5000).map(|index| format!("f{index}=1")).collect();
     let narrow: String = (0..5000).map(|row| format!("m,t=1 v=1 {row}\n")).collect();
     let body = format!("m,t=1 v=0\n{narrow}m {}\n{narrow}", wide.join(","));
     let decoded = decode_text(&body);
@@ -41,15 +41,15 @@ fn one_wide_row_among_narrow_ones_stays_small() {
     assert!(decoded.batch.tables.len() > 1);
     for table in &decoded.batch.tables {
         assert_eq!(table.measurement, "m");
-        for (at, tags) in table.series.iter().enumerate() {
-            let used = table.series_of_row.contains(&(at as u32));
+        for (index, tags) in table.series.iter().enumerate() {
+            let used = table.series_indexes.contains(&(index as u32));
             assert!(used, "{tags:?} has no row in its table");
         }
     }
 }
 
 #[test]
-fn tables_of_dense_rows_are_not_split() {
+fn dense_rows_stay_in_one_table() {
     let body: String = (0..5000)
         .map(|row| format!("m,host={} a={row}i,b={row}i,c=t {row}\n", row % 10))
         .collect();
@@ -57,7 +57,7 @@ fn tables_of_dense_rows_are_not_split() {
 }
 
 #[test]
-fn only_so_many_errors_are_kept() {
+fn reported_errors_are_capped() {
     let decoded = decode_text(&"x\n".repeat(MAX_ERRORS + 5));
     assert_eq!(decoded.errors.len(), MAX_ERRORS);
     assert_eq!(decoded.failed_lines, MAX_ERRORS + 5);

@@ -4,7 +4,7 @@ use super::*;
 use crate::batch::FieldType;
 
 #[test]
-fn rows_keep_their_order_even_when_they_repeat() {
+fn duplicate_rows_keep_input_order() {
     let decoded = decode_text("m v=1 5\nm v=2 5\nm v=3 4\nm v=4 5\n");
     let table = &decoded.batch.tables[0];
     assert_eq!(table.times, [5, 5, 4, 5]);
@@ -34,7 +34,7 @@ fn absent_fields_are_marked() {
 }
 
 #[test]
-fn each_type_of_a_field_has_a_column() {
+fn each_field_type_gets_separate_column() {
     let body = "m v=1 1\nm v=1i 2\nm v=1u 3\nm v=t 4\nm v=\"s\" 5\nm v=2 6\nm v=3,v=4i 7\n";
     let decoded = decode_text(body);
     let table = &decoded.batch.tables[0];
@@ -54,14 +54,14 @@ fn each_type_of_a_field_has_a_column() {
 }
 
 #[test]
-fn columns_are_found_in_any_order_and_number() {
+fn many_fields_in_any_order_map_to_columns() {
     let mut body = String::new();
-    let names: Vec<String> = (0..40).map(|at| format!("f{at}")).collect();
+    let names: Vec<String> = (0..40).map(|index| format!("f{index}")).collect();
     for row in 0..60usize {
         let fields: Vec<String> = (0..40)
-            .map(|at| (at * 7 + row) % 40)
-            .filter(|at| at % 5 != row % 5)
-            .map(|at| format!("{}={}i", names[at], at * 100 + row))
+            .map(|index| (index * 7 + row) % 40)
+            .filter(|index| index % 5 != row % 5)
+            .map(|index| format!("{}={}i", names[index], index * 100 + row))
             .collect();
         body += &format!("m,t={} {} {row}\n", row % 3, fields.join(","));
     }
@@ -71,14 +71,14 @@ fn columns_are_found_in_any_order_and_number() {
     for (row, point) in points(&decoded.batch).iter().enumerate() {
         assert_eq!(point.fields.len(), 32);
         for (name, value) in &point.fields {
-            let at: usize = name[1..].parse().expect("a number");
-            assert_eq!(*value, Value::Integer((at * 100 + row) as i64));
+            let index: usize = name[1..].parse().expect("a number");
+            assert_eq!(*value, Value::Integer((index * 100 + row) as i64));
         }
     }
 }
 
 #[test]
-fn too_many_points_stop_the_decoder() {
+fn decoder_stops_at_max_points() {
     let options = DecodeOptions {
         max_points: 2,
         ..DecodeOptions::default()

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn keys() {
+fn invalid_keys_report_influxdb_errors() {
     for (line, reason) in [
         (",t=1 v=1", "missing measurement"),
         ("cpu", "missing fields"),
@@ -23,12 +23,12 @@ fn keys() {
         ("m,t=1,t=2 v=1", "duplicate tags"),
         ("m,t=1,a=0,t=2 v=1", "duplicate tags"),
     ] {
-        assert_eq!(refusal(line), reason, "{line}");
+        assert_eq!(rejection_reason(line), reason, "{line}");
     }
 }
 
 #[test]
-fn fields() {
+fn invalid_fields_report_influxdb_errors() {
     for (line, reason) in [
         ("m =1 1", "missing field key"),
         ("m v=1,=2 1", "missing field key"),
@@ -48,12 +48,12 @@ fn fields() {
         ("m v=\"test", "unbalanced quotes"),
         ("m v=\"test\"\"", "unbalanced quotes"),
     ] {
-        assert_eq!(refusal(line), reason, "{line}");
+        assert_eq!(rejection_reason(line), reason, "{line}");
     }
 }
 
 #[test]
-fn numbers() {
+fn invalid_numbers_report_influxdb_errors() {
     for (number, reason) in [
         ("-", "invalid number"),
         ("-i", "invalid number"),
@@ -98,14 +98,18 @@ fn numbers() {
             "unable to parse unsigned 18446744073709551616: strconv.ParseUint: parsing \"18446744073709551616\": value out of range",
         ),
     ] {
-        assert_eq!(refusal(&format!("m v={number} 1")), reason, "{number}");
-        let second = format!("m a=1i,v={number},b=2i 1");
-        assert_eq!(refusal(&second), reason, "{number}");
+        assert_eq!(
+            rejection_reason(&format!("m v={number} 1")),
+            reason,
+            "{number}"
+        );
+        let multi_field_line = format!("m a=1i,v={number},b=2i 1");
+        assert_eq!(rejection_reason(&multi_field_line), reason, "{number}");
     }
 }
 
 #[test]
-fn timestamps() {
+fn invalid_timestamps_report_influxdb_errors() {
     let range = "time outside range -9223372036854775806 - 9223372036854775806";
     for (time, reason) in [
         ("1\r1", "bad timestamp"),
@@ -127,14 +131,14 @@ fn timestamps() {
             "strconv.ParseInt: parsing \"-92233720368547758078\": value out of range",
         ),
     ] {
-        assert_eq!(refusal(&format!("m v=1 {time}")), reason, "{time}");
+        assert_eq!(rejection_reason(&format!("m v=1 {time}")), reason, "{time}");
     }
 }
 
 #[test]
-fn unsigned_integers_need_the_option() {
+fn unsigned_integers_are_rejected_when_disabled() {
     let options = DecodeOptions {
-        unsigned: false,
+        allow_unsigned: false,
         ..DecodeOptions::default()
     };
     let decoded = decode(b"m v=1u 1", &options);
@@ -145,20 +149,24 @@ fn unsigned_integers_need_the_option() {
 }
 
 #[test]
-fn long_keys() {
+fn overlong_keys_are_rejected() {
     let value = "x".repeat(MAX_KEY_LENGTH - 4);
-    let fits = format!("m,t={value} v=1");
+    let max_key_line = format!("m,t={value} v=1");
     let reason = format!("max key length exceeded: {} > 65535", MAX_KEY_LENGTH + 5);
-    assert_eq!(refusal(&fits), reason, "the field key counts, too");
+    assert_eq!(
+        rejection_reason(&max_key_line),
+        reason,
+        "the field key counts, too"
+    );
     let reason = format!("max key length exceeded: {} > 65535", MAX_KEY_LENGTH + 1);
-    assert_eq!(refusal(&format!("m,t={value}x v=1")), reason);
+    assert_eq!(rejection_reason(&format!("m,t={value}x v=1")), reason);
     let value = &value[5..];
-    assert_eq!(accepted(&format!("m,t={value} v=1,w=2")).len(), 1);
-    assert_eq!(refusal(&format!("m,t={value} v=1,ww=2")), reason);
+    assert_eq!(accepted_points(&format!("m,t={value} v=1,w=2")).len(), 1);
+    assert_eq!(rejection_reason(&format!("m,t={value} v=1,ww=2")), reason);
 }
 
 #[test]
-fn good_lines_between_bad_ones_are_kept() {
+fn valid_lines_survive_invalid_neighbours() {
     let decoded = decode_text("bad\nm v=1 1\n worse\nm v=2 2\n");
     assert_eq!(
         decoded.error_text().as_deref(),
@@ -172,7 +180,7 @@ fn good_lines_between_bad_ones_are_kept() {
 }
 
 #[test]
-fn a_refused_line_leaves_nothing_behind() {
+fn rejected_line_leaves_no_partial_state() {
     let decoded = decode_text("m,t=1 v=1,w=2 1\nm,t=2 v=2,x=3 now\nn v=x\nm,t=1 v=3 2\n");
     assert_eq!(decoded.failed_lines, 2);
     assert_eq!(decoded.batch.tables.len(), 1);
@@ -183,7 +191,7 @@ fn a_refused_line_leaves_nothing_behind() {
 }
 
 #[test]
-fn invalid_utf8_refuses_its_line_only() {
+fn invalid_utf8_rejects_only_affected_line() {
     for line in [
         &b"m\xff v=1"[..],
         b"m,t=\xc3 v=1",
@@ -192,18 +200,18 @@ fn invalid_utf8_refuses_its_line_only() {
     ] {
         let body = [line, b"\nn v=1 1"].concat();
         let decoded = decode(&body, &DecodeOptions::default());
-        assert_eq!(decoded.errors[0].reason, Reason::InvalidUtf8);
+        assert_eq!(decoded.errors[0].reason, LineErrorKind::InvalidUtf8);
         assert_eq!(points(&decoded.batch).len(), 1);
     }
     assert_eq!(
-        refusal("m v=\"a\"é 1"),
+        rejection_reason("m v=\"a\"é 1"),
         "invalid UTF-8",
         "the value is cut inside é"
     );
 }
 
 #[test]
-fn time_is_no_tag_and_no_field() {
+fn tags_and_fields_named_time_are_dropped() {
     let decoded = decode_text("m time=1 1\nn,time=1 v=1 1\no time=1,v=2 1\no,time=1 v=1\n");
     assert_eq!(decoded.dropped.points, 3);
     assert_eq!(

@@ -1,6 +1,6 @@
 //! Decodes random and mutated bodies. `FUZZ_ITERATIONS` and `TEST_SEED` set their number and the seed.
 
-use test_support::random::{Random, seed};
+use test_support::random::{SplitMixRng, seed};
 use test_support::setting;
 
 use super::*;
@@ -47,34 +47,34 @@ const SEEDS: [&[u8]; 4] = [
     b"m a=1,b=2i,c=3u,d=t,e=\"s\" 1\nm a=1i,b=2u,c=t,d=\"s\",e=3 2\nm f=1 3\n",
 ];
 
-fn body(random: &mut Random) -> Vec<u8> {
-    if random.below(4) == 0 {
-        let count = random.below(24);
-        let part = |_| PARTS[random.below(PARTS.len())];
+fn random_body(rng: &mut SplitMixRng) -> Vec<u8> {
+    if rng.below(4) == 0 {
+        let count = rng.below(24);
+        let part = |_| PARTS[rng.below(PARTS.len())];
         return (0..count).flat_map(part).copied().collect();
     }
-    let mut body = SEEDS[random.below(SEEDS.len())].to_vec();
-    for _ in 0..1 + random.below(4) {
-        let at = random.below(body.len() + 1);
-        let end = (at + random.below(4)).min(body.len());
-        let part = PARTS[random.below(PARTS.len())];
-        match random.below(3) {
-            0 => drop(body.splice(at..at, part.iter().copied())),
-            1 => drop(body.splice(at..end, part.iter().copied())),
-            _ => drop(body.drain(at..end)),
+    let mut body = SEEDS[rng.below(SEEDS.len())].to_vec();
+    for _ in 0..1 + rng.below(4) {
+        let start = rng.below(body.len() + 1);
+        let end = (start + rng.below(4)).min(body.len());
+        let part = PARTS[rng.below(PARTS.len())];
+        match rng.below(3) {
+            0 => drop(body.splice(start..start, part.iter().copied())),
+            1 => drop(body.splice(start..end, part.iter().copied())),
+            _ => drop(body.drain(start..end)),
         }
     }
     body
 }
 
 /// Checks the properties that hold for every body.
-fn check(body: &[u8]) {
+fn check_invariants(body: &[u8]) {
     let decoded = decode(body, &DecodeOptions::default());
     let rows = decoded.batch.rows();
     assert_eq!(decoded.lines, decoded.points + decoded.failed_lines);
     assert!(rows + decoded.dropped.points <= decoded.points);
     for table in &decoded.batch.tables {
-        assert_eq!(table.series_of_row.len(), table.rows());
+        assert_eq!(table.series_indexes.len(), table.rows());
         for tags in &table.series {
             assert!(tags.0.windows(2).all(|pair| pair[0].0 < pair[1].0));
             assert!(tags.0.iter().all(|(_, value)| !value.is_empty()));
@@ -93,10 +93,10 @@ fn check(body: &[u8]) {
 }
 
 #[test]
-fn any_body_is_decoded_without_a_panic() {
-    let mut random = Random::new(seed());
-    for _ in 0..setting::number("FUZZ_ITERATIONS", 200_000) {
-        let body = body(&mut random);
-        check(&body);
+fn random_bodies_decode_without_panic() {
+    let mut rng = SplitMixRng::new(seed());
+    for _ in 0..setting::env_number("FUZZ_ITERATIONS", 200_000) {
+        let body = random_body(&mut rng);
+        check_invariants(&body);
     }
 }

@@ -11,8 +11,8 @@ fn pair(key: &str, value: &str) -> (String, String) {
 }
 
 #[test]
-fn measurements() {
-    for (written, name) in [
+fn measurement_names_are_unescaped() {
+    for (escaped, name) in [
         ("m", "m"),
         (r"m\ x", "m x"),
         (r"m\,x", "m,x"),
@@ -25,14 +25,14 @@ fn measurements() {
         ("☃", "☃"),
         ("/m/", "/m/"),
     ] {
-        assert_eq!(point(&format!("{written} v=1")).measurement, name);
-        assert_eq!(point(&format!("{written},t=1 v=1")).measurement, name);
+        assert_eq!(point(&format!("{escaped} v=1")).measurement, name);
+        assert_eq!(point(&format!("{escaped},t=1 v=1")).measurement, name);
     }
 }
 
 #[test]
-fn tag_keys_and_values() {
-    for (written, text) in [
+fn tag_keys_and_values_are_unescaped() {
+    for (escaped, text) in [
         ("a", "a"),
         (r"a\ b", "a b"),
         (r"a\,b", "a,b"),
@@ -45,8 +45,8 @@ fn tag_keys_and_values() {
         ("ü", "ü"),
         (r"a\\ b", r"a\ b"),
     ] {
-        assert_eq!(tags(&format!("m,t={written} v=1")), [pair("t", text)]);
-        assert_eq!(tags(&format!("m,{written}=v v=1")), [pair(text, "v")]);
+        assert_eq!(tags(&format!("m,t={escaped} v=1")), [pair("t", text)]);
+        assert_eq!(tags(&format!("m,{escaped}=v v=1")), [pair(text, "v")]);
     }
     assert_eq!(tags("m,t==1 v=1"), [pair("t", "=1")]);
 }
@@ -61,8 +61,8 @@ fn tags_are_sorted_by_key() {
 }
 
 #[test]
-fn field_keys() {
-    for (written, name) in [
+fn field_keys_are_unescaped() {
+    for (escaped, name) in [
         (r"v\ k", "v k"),
         (r"v\,k", "v,k"),
         (r"v\=k", "v=k"),
@@ -73,25 +73,25 @@ fn field_keys() {
         ("☃", "☃"),
         (r"a\ ", "a "),
     ] {
-        assert_eq!(point(&format!("m {written}=1")).fields[0].0, name);
-        assert_eq!(point(&format!("m a=\"x\",{written}=1")).fields[1].0, name);
+        assert_eq!(point(&format!("m {escaped}=1")).fields[0].0, name);
+        assert_eq!(point(&format!("m a=\"x\",{escaped}=1")).fields[1].0, name);
     }
 }
 
 #[test]
-fn series_are_the_same_however_written() {
+fn series_identity_ignores_tag_order_and_escapes() {
     let body = "m,a=1,b=x\\ y v=1 1\nm,b=x\\ y,a=1 v=2 2\nm,a=1,b=x\\ y v=3 3\nm,b=1 v=1 1\n\
                 m\\=,a=1 v=1 1\nm=,a=1 v=2 2\n";
     let decoded = decode_text(body);
     assert_eq!(decoded.batch.tables.len(), 2);
     let (first, second) = (&decoded.batch.tables[0], &decoded.batch.tables[1]);
     assert_eq!(first.series.len(), 2);
-    assert_eq!(first.series_of_row, [0, 0, 0, 1]);
-    assert_eq!(second.series_of_row, [0, 0]);
+    assert_eq!(first.series_indexes, [0, 0, 0, 1]);
+    assert_eq!(second.series_indexes, [0, 0]);
 }
 
 #[test]
-fn names_that_print_alike_stay_apart() {
+fn similarly_escaped_names_stay_distinct() {
     let body = concat!(
         r#"a\"b v=1 1"#,
         "\n",

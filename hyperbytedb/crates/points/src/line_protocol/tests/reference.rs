@@ -25,7 +25,7 @@ fn name() -> impl Strategy<Value = String> {
     proptest::collection::vec(part, 1..6).prop_map(|parts| parts.concat())
 }
 
-fn generated() -> impl Strategy<Value = Point> {
+fn arbitrary_point() -> impl Strategy<Value = Point> {
     let tags = proptest::collection::btree_map(name(), name(), 0..5);
     let fields = proptest::collection::btree_map(name(), field_value(), 1..6);
     let time = MIN_TIME..=MAX_TIME;
@@ -37,7 +37,7 @@ fn generated() -> impl Strategy<Value = Point> {
     })
 }
 
-fn reference(body: &str) -> Vec<Point> {
+fn parse_with_reference(body: &str) -> Vec<Point> {
     let parsed = parse_lines(body).map(|line| {
         let line = line.expect("the reference parses");
         let tags: BTreeMap<String, String> = line
@@ -69,17 +69,17 @@ fn reference(body: &str) -> Vec<Point> {
 
 proptest! {
     #[test]
-    fn both_read_the_same(points in proptest::collection::vec(generated(), 1..5)) {
+    fn decoder_agrees_with_influxdb3_parser(points in proptest::collection::vec(arbitrary_point(), 1..5)) {
         let lines: Vec<String> = points.iter().filter_map(|point| print(point).ok()).collect();
         let body = lines.join("\n");
-        let expected = reference(&body);
+        let expected = parse_with_reference(&body);
         prop_assert_eq!(expected.len(), lines.len());
         for (line, expected) in lines.iter().zip(expected) {
-            let mut got = accepted(line).remove(0);
-            got.fields.sort_by(|a, b| a.0.cmp(&b.0));
+            let mut actual = accepted_points(line).remove(0);
+            actual.fields.sort_by(|a, b| a.0.cmp(&b.0));
             let mut expected = expected;
             expected.fields.sort_by(|a, b| a.0.cmp(&b.0));
-            prop_assert_eq!(got, expected, "{}", line);
+            prop_assert_eq!(actual, expected, "{}", line);
         }
         prop_assert_eq!(decode_text(&body).points, lines.len());
     }

@@ -26,7 +26,7 @@ fn name() -> impl Strategy<Value = String> {
     prop_oneof!["[ab ,=\"\\\\é]{0,8}", "[a-z]{1,4}", any::<String>()]
 }
 
-fn generated() -> impl Strategy<Value = Point> {
+fn arbitrary_point() -> impl Strategy<Value = Point> {
     let tags = proptest::collection::btree_map(name(), name(), 0..4);
     let fields = proptest::collection::btree_map(name(), field_value(), 0..5);
     (name(), tags, fields, MIN_TIME..=MAX_TIME).prop_map(|(measurement, tags, fields, time)| {
@@ -66,18 +66,18 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     #[test]
-    fn printed_points_decode_to_themselves(point in generated()) {
+    fn printed_points_round_trip(point in arbitrary_point()) {
         if point.tags.iter().any(|(key, _)| key == "time") {
             return Ok(());
         }
         if let Ok(line) = print(&point) {
-            prop_assert_eq!(accepted(&line), [point], "{}", line);
+            prop_assert_eq!(accepted_points(&line), [point], "{}", line);
         }
     }
 }
 
 #[test]
-fn rows_print_as_they_were_written() {
+fn printed_rows_match_input_lines() {
     let body = "m\\ x,a\\ b=c\\,d f\\=1=1.5,g=2i,h=3u,s=\"a \\\"b\\\" \\\\\",t=true 12\nn v=-0 -1";
     let decoded = decode_text(body);
     let mut out = Vec::new();
@@ -91,10 +91,10 @@ fn rows_print_as_they_were_written() {
 }
 
 #[test]
-fn what_has_no_written_form_is_refused() {
-    let one = [("v", FieldValue::Integer(1))];
+fn unrepresentable_points_are_rejected() {
+    let one_field = [("v", FieldValue::Integer(1))];
     let tags = |key: &str, value: &str| TagSet(vec![(key.to_owned(), value.to_owned())]);
-    let refused =
+    let print_error =
         |measurement: &str, tags: &TagSet, fields: &[(&'static str, FieldValue<'static>)]| {
             let mut out = b"before".to_vec();
             let result = write_line(&mut out, measurement, tags, fields.iter().copied(), None);
@@ -102,27 +102,30 @@ fn what_has_no_written_form_is_refused() {
             result.expect_err("no written form")
         };
     for name in ["", "a\\", "a\nb"] {
-        refused(name, &TagSet::default(), &one);
-        refused("m", &tags(name, "v"), &one);
-        refused("m", &tags("k", name), &one);
+        print_error(name, &TagSet::default(), &one_field);
+        print_error("m", &tags(name, "v"), &one_field);
+        print_error("m", &tags("k", name), &one_field);
     }
     for name in ["#m", "\tm"] {
-        refused(name, &TagSet::default(), &one);
+        print_error(name, &TagSet::default(), &one_field);
     }
     for key in ["", "a\\", "a\\,b", "\tv", "time"] {
-        refused("m", &TagSet::default(), &[(key, FieldValue::Integer(1))]);
+        print_error("m", &TagSet::default(), &[(key, FieldValue::Integer(1))]);
     }
     assert_eq!(
-        refused(
+        print_error(
             "=",
             &tags("\\ ", "\""),
             &[("\"\"", FieldValue::String("\n"))]
         ),
-        PrintError::LineEnd
+        PrintError::AmbiguousLineEnd
     );
-    assert_eq!(refused("m", &TagSet::default(), &[]), PrintError::NoFields);
     assert_eq!(
-        refused(
+        print_error("m", &TagSet::default(), &[]),
+        PrintError::NoFields
+    );
+    assert_eq!(
+        print_error(
             "m",
             &TagSet::default(),
             &[("v", FieldValue::Float(f64::NAN))]

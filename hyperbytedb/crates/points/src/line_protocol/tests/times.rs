@@ -13,7 +13,7 @@ const UNITS: [(&str, Precision, i64); 8] = [
     ("h", Precision::Hour, 3_600_000_000_000),
 ];
 
-fn time_with(precision: Precision, line: &str, default_time_ns: i64) -> Result<i64, String> {
+fn decode_time(precision: Precision, line: &str, default_time_ns: i64) -> Result<i64, String> {
     let options = DecodeOptions {
         precision,
         default_time_ns,
@@ -27,18 +27,21 @@ fn time_with(precision: Precision, line: &str, default_time_ns: i64) -> Result<i
 }
 
 #[test]
-fn precisions() {
+fn precision_scales_and_bounds_timestamps() {
     for (text, precision, nanoseconds) in UNITS {
         assert_eq!(Precision::parse(text), Ok(precision));
         assert_eq!(precision.nanoseconds(), nanoseconds);
-        assert_eq!(time_with(precision, "m v=1 -7", 0), Ok(-7 * nanoseconds));
-        let greatest = MAX_TIME / nanoseconds;
-        let line = format!("m v=1 {greatest}");
-        assert_eq!(time_with(precision, &line, 0), Ok(greatest * nanoseconds));
-        for beyond in [greatest + 1, -greatest - 1, i64::MAX, i64::MIN] {
-            let line = format!("m v=1 {beyond}");
+        assert_eq!(decode_time(precision, "m v=1 -7", 0), Ok(-7 * nanoseconds));
+        let max_units = MAX_TIME / nanoseconds;
+        let line = format!("m v=1 {max_units}");
+        assert_eq!(
+            decode_time(precision, &line, 0),
+            Ok(max_units * nanoseconds)
+        );
+        for out_of_range in [max_units + 1, -max_units - 1, i64::MAX, i64::MIN] {
+            let line = format!("m v=1 {out_of_range}");
             assert_eq!(
-                time_with(precision, &line, 0),
+                decode_time(precision, &line, 0),
                 Err("time outside range -9223372036854775806 - 9223372036854775806".to_owned())
             );
         }
@@ -46,7 +49,7 @@ fn precisions() {
 }
 
 #[test]
-fn unknown_precisions() {
+fn unknown_precision_is_rejected() {
     let text = |error: InvalidPrecision| error.to_string();
     assert_eq!(
         Precision::parse("us").map_err(text),
@@ -60,11 +63,11 @@ fn unknown_precisions() {
 }
 
 #[test]
-fn points_without_time_get_the_default_in_whole_units() {
+fn missing_time_uses_truncated_default() {
     for (_, precision, unit) in UNITS {
         for now in [1_700_000_123_456_789_012, -1, 0, -1_700_000_123_456_789_012] {
             for line in ["m v=1", "m v=1 ", "m v=1  \t"] {
-                let time = time_with(precision, line, now).expect("a time");
+                let time = decode_time(precision, line, now).expect("a time");
                 assert_eq!(time % unit, 0);
                 assert!((0..unit).contains(&(now - time)), "{now} became {time}");
             }
@@ -74,8 +77,8 @@ fn points_without_time_get_the_default_in_whole_units() {
 }
 
 #[test]
-fn written_times() {
-    for (written, time) in [
+fn timestamp_notations_are_parsed() {
+    for (text, time) in [
         ("0", 0),
         ("-0", 0),
         ("01", 1),
@@ -85,6 +88,6 @@ fn written_times() {
         ("1   ", 1),
         ("\t1", 1),
     ] {
-        assert_eq!(point(&format!("m v=1 {written}")).time, time, "{written}");
+        assert_eq!(point(&format!("m v=1 {text}")).time, time, "{text}");
     }
 }

@@ -2,16 +2,16 @@
 
 use super::*;
 
-fn field(text: &str) -> Value {
-    let first = point(&format!("m v={text} 1")).fields[0].1.clone();
+fn decode_field_value(text: &str) -> Value {
+    let fast = point(&format!("m v={text} 1")).fields[0].1.clone();
     // The same value after fields with escapes and quotes.
     let slow = point(&format!("m a\\ b=1,v={text} 1")).fields[1].1.clone();
-    assert_eq!(first, slow, "{text}");
-    first
+    assert_eq!(fast, slow, "{text}");
+    fast
 }
 
 #[test]
-fn floats() {
+fn float_values_are_parsed() {
     for (text, value) in [
         ("1", 1.0),
         ("1.", 1.0),
@@ -28,16 +28,16 @@ fn floats() {
         ("5e-324", 5e-324),
         ("0.30000000000000004", 0.300_000_000_000_000_04),
     ] {
-        assert_eq!(field(text), Value::Float(value), "{text}");
+        assert_eq!(decode_field_value(text), Value::Float(value), "{text}");
     }
-    let Value::Float(zero) = field("-0") else {
+    let Value::Float(zero) = decode_field_value("-0") else {
         panic!("not a float");
     };
     assert!(zero.is_sign_negative());
 }
 
 #[test]
-fn integers() {
+fn integer_values_are_parsed() {
     for (text, value) in [
         ("0i", 0),
         ("-0i", 0),
@@ -48,26 +48,26 @@ fn integers() {
         ("-9223372036854775808i", i64::MIN),
         ("-0009223372036854775808i", i64::MIN),
     ] {
-        assert_eq!(field(text), Value::Integer(value), "{text}");
+        assert_eq!(decode_field_value(text), Value::Integer(value), "{text}");
     }
     for (text, value) in [("0u", 0), ("00018446744073709551615u", u64::MAX)] {
-        assert_eq!(field(text), Value::Unsigned(value), "{text}");
+        assert_eq!(decode_field_value(text), Value::Unsigned(value), "{text}");
     }
 }
 
 #[test]
-fn booleans() {
+fn boolean_values_are_parsed() {
     for text in ["t", "T", "true", "True", "TRUE"] {
-        assert_eq!(field(text), Value::Boolean(true), "{text}");
+        assert_eq!(decode_field_value(text), Value::Boolean(true), "{text}");
     }
     for text in ["f", "F", "false", "False", "FALSE"] {
-        assert_eq!(field(text), Value::Boolean(false), "{text}");
+        assert_eq!(decode_field_value(text), Value::Boolean(false), "{text}");
     }
 }
 
 #[test]
-fn strings() {
-    for (written, text) in [
+fn string_values_are_unescaped() {
+    for (escaped, text) in [
         (r#""""#, ""),
         (r#""a b""#, "a b"),
         (r#""a,b=c d""#, "a,b=c d"),
@@ -82,12 +82,16 @@ fn strings() {
         // InfluxDB removes the last byte as if it were the quote.
         (r#""a"b"#, "a\""),
     ] {
-        assert_eq!(field(written), Value::String(text.to_owned()), "{written}");
+        assert_eq!(
+            decode_field_value(escaped),
+            Value::String(text.to_owned()),
+            "{escaped}"
+        );
     }
 }
 
 #[test]
-fn the_last_of_equal_fields_wins() {
+fn last_duplicate_field_wins() {
     for (fields, value) in [
         ("v=1,v=2", Value::Float(2.0)),
         ("v=\"abc\",v=\"d\"", Value::String("d".to_owned())),
@@ -96,7 +100,7 @@ fn the_last_of_equal_fields_wins() {
         ("v=1u,v=2u", Value::Unsigned(2)),
     ] {
         let body = format!("m w=1 1\nm {fields} 2\nm {fields} 3\n");
-        let points = accepted(&body);
+        let points = accepted_points(&body);
         assert_eq!(points[1].fields, [("v".to_owned(), value.clone())]);
         assert_eq!(points[2].fields, [("v".to_owned(), value)]);
     }

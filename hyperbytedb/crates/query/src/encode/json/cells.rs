@@ -6,35 +6,35 @@ use crate::encode::number;
 use crate::expression::column::Column;
 
 /// A column, examined once so that its cells need fewer checks.
-pub enum Cells<'a> {
+pub enum ColumnCells<'a> {
     /// No value is null.
     Integers(&'a [i64]),
     /// No value needs escaping.
-    PlainTexts(&'a StringArray),
+    PlainStrings(&'a StringArray),
     Other,
 }
 
-impl<'a> Cells<'a> {
-    pub fn of(column: &'a Column) -> Self {
+impl<'a> ColumnCells<'a> {
+    pub fn new(column: &'a Column) -> Self {
         match column {
             Column::Integer(integers) if integers.null_count() == 0 => {
                 Self::Integers(integers.values())
             }
-            Column::String(texts) if is_plain_text(texts) => Self::PlainTexts(texts),
+            Column::String(texts) if is_plain_text(texts) => Self::PlainStrings(texts),
             _ => Self::Other,
         }
     }
 }
 
 #[inline]
-pub fn value(column: &Column, row: usize, out: &mut Vec<u8>) {
+pub fn write_value(column: &Column, row: usize, out: &mut Vec<u8>) {
     match column {
         Column::Float(a) if a.is_valid(row) && a.value(row).is_finite() => {
-            number::float(a.value(row), true, out);
+            number::write_float(a.value(row), true, out);
         }
-        Column::Integer(a) if a.is_valid(row) => number::integer(a.value(row), out),
-        Column::Unsigned(a) if a.is_valid(row) => number::unsigned(a.value(row), out),
-        Column::String(a) if a.is_valid(row) => string(a.value(row), out),
+        Column::Integer(a) if a.is_valid(row) => number::write_integer(a.value(row), out),
+        Column::Unsigned(a) if a.is_valid(row) => number::write_unsigned(a.value(row), out),
+        Column::String(a) if a.is_valid(row) => write_string(a.value(row), out),
         Column::Boolean(a) if a.is_valid(row) => {
             out.extend_from_slice(if a.value(row) { b"true" } else { b"false" });
         }
@@ -62,7 +62,7 @@ fn is_plain_text(texts: &StringArray) -> bool {
 }
 
 #[inline]
-pub fn quoted(plain: &[u8], out: &mut Vec<u8>) {
+pub fn write_quoted(plain: &[u8], out: &mut Vec<u8>) {
     out.reserve(plain.len() + 2);
     out.push(b'"');
     out.extend_from_slice(plain);
@@ -70,39 +70,40 @@ pub fn quoted(plain: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Appends a quoted and escaped string.
-pub fn string(text: &str, out: &mut Vec<u8>) {
+pub fn write_string(text: &str, out: &mut Vec<u8>) {
     let bytes = text.as_bytes();
     if are_plain(bytes) {
-        return quoted(bytes, out);
+        return write_quoted(bytes, out);
     }
     out.push(b'"');
-    escaped(bytes, out);
+    write_escaped(bytes, out);
     out.push(b'"');
 }
 
-fn escaped(bytes: &[u8], out: &mut Vec<u8>) {
-    let mut clean = 0;
-    for (place, byte) in bytes.iter().enumerate() {
+fn write_escaped(bytes: &[u8], out: &mut Vec<u8>) {
+    let mut unwritten_start = 0;
+    for (index, byte) in bytes.iter().enumerate() {
         if is_plain(*byte) {
             continue;
         }
         // U+2028 and U+2029 end lines in JavaScript.
-        let separator = matches!(bytes.get(place..place + 3), Some([0xe2, 0x80, 0xa8 | 0xa9]));
-        if *byte == 0xe2 && !separator {
+        let is_line_separator =
+            matches!(bytes.get(index..index + 3), Some([0xe2, 0x80, 0xa8 | 0xa9]));
+        if *byte == 0xe2 && !is_line_separator {
             continue;
         }
-        out.extend_from_slice(&bytes[clean..place]);
-        clean = place + 1;
+        out.extend_from_slice(&bytes[unwritten_start..index]);
+        unwritten_start = index + 1;
         match byte {
             b'"' | b'\\' => out.extend_from_slice(&[b'\\', *byte]),
             b'\n' => out.extend_from_slice(b"\\n"),
             b'\r' => out.extend_from_slice(b"\\r"),
             b'\t' => out.extend_from_slice(b"\\t"),
             0xe2 => {
-                let last = if bytes[place + 2] == 0xa8 { b'8' } else { b'9' };
+                let last = if bytes[index + 2] == 0xa8 { b'8' } else { b'9' };
                 out.extend_from_slice(b"\\u202");
                 out.push(last);
-                clean = place + 3;
+                unwritten_start = index + 3;
             }
             control => {
                 const HEX: &[u8; 16] = b"0123456789abcdef";
@@ -112,5 +113,5 @@ fn escaped(bytes: &[u8], out: &mut Vec<u8>) {
             }
         }
     }
-    out.extend_from_slice(&bytes[clean..]);
+    out.extend_from_slice(&bytes[unwritten_start..]);
 }

@@ -4,42 +4,42 @@ use chdb::literal;
 use influxql::ast::{BinaryOp, DataType, Expr};
 
 use crate::error::QueryError;
-use crate::read::layout::{Layout, field_type};
+use crate::read::layout::{ColumnLayout, field_type};
 
 /// The maximum nesting of operators, parentheses and calls in SQL. ClickHouse's parser accepts at most a thousand
 /// levels, and each of these needs several.
-const LEVELS_MAX: usize = 100;
+const MAX_DEPTH: usize = 100;
 /// The maximum number of references and literals in SQL. Repeated ones count each time.
-const LEAVES_MAX: usize = 20_000;
+const MAX_LEAVES: usize = 20_000;
 
 /// Returns true if [`to_sql`] can translate the condition with little effort.
 #[must_use]
-pub fn is_sayable(expr: &Expr) -> bool {
-    !expr.any(|part| matches!(part, Expr::Call { .. })) && is_short(expr)
+pub fn is_translatable(expr: &Expr) -> bool {
+    !expr.any(|part| matches!(part, Expr::Call { .. })) && fits_sql_limits(expr)
 }
 
 /// Returns true if ClickHouse accepts the length and nesting of the condition's SQL.
 #[must_use]
-pub fn is_short(expr: &Expr) -> bool {
-    leaves(expr, LEVELS_MAX).is_some_and(|leaves| leaves <= LEAVES_MAX)
+pub fn fits_sql_limits(expr: &Expr) -> bool {
+    count_leaves(expr, MAX_DEPTH).is_some_and(|leaves| leaves <= MAX_LEAVES)
 }
 
 /// The number of leaves in the SQL of an expression; `None` if it is nested too deeply.
-fn leaves(expr: &Expr, levels: usize) -> Option<usize> {
-    let part = |part: &Expr| leaves(part, levels.checked_sub(1)?);
+fn count_leaves(expr: &Expr, levels: usize) -> Option<usize> {
+    let count_child = |child: &Expr| count_leaves(child, levels.checked_sub(1)?);
     Some(match expr {
-        Expr::Paren(inner) => part(inner)?,
+        Expr::Paren(inner) => count_child(inner)?,
         Expr::Binary { op, lhs, rhs } => {
             // SQL repeats a divisor, to check it for zero before the division.
-            let times = match op {
+            let repetitions = match op {
                 BinaryOp::Div | BinaryOp::Mod => 2,
                 _ => 1,
             };
-            part(lhs)?.saturating_add(part(rhs)?.saturating_mul(times))
+            count_child(lhs)?.saturating_add(count_child(rhs)?.saturating_mul(repetitions))
         }
         Expr::Call { args, .. } => {
             // The SQL of functions repeats their argument up to three times.
-            let args = args.iter().map(part).sum::<Option<usize>>()?;
+            let args = args.iter().map(count_child).sum::<Option<usize>>()?;
             args.saturating_mul(3)
         }
         _ => 1,
@@ -50,13 +50,13 @@ fn leaves(expr: &Expr, levels: usize) -> Option<usize> {
 ///
 /// # Errors
 /// When the condition contains an expression that InfluxQL does not define there.
-pub fn to_sql(expr: &Expr, layout: &Layout) -> Result<String, QueryError> {
+pub fn to_sql(expr: &Expr, layout: &ColumnLayout) -> Result<String, QueryError> {
     let mut out = String::new();
-    push(expr, layout, &mut out)?;
+    push_expr(expr, layout, &mut out)?;
     Ok(out)
 }
 
-fn push(expr: &Expr, layout: &Layout, out: &mut String) -> Result<(), QueryError> {
+fn push_expr(expr: &Expr, layout: &ColumnLayout, out: &mut String) -> Result<(), QueryError> {
     match expr {
         Expr::VarRef { name, cast } => push_reference(name, *cast, layout, out)?,
         Expr::Number(value) if value.is_finite() => out.push_str(&format!("toFloat64({value:?})")),
@@ -64,7 +64,7 @@ fn push(expr: &Expr, layout: &Layout, out: &mut String) -> Result<(), QueryError
         Expr::Unsigned(value) => out.push_str(&format!("toUInt64({value})")),
         Expr::String(text) => out.push_str(&literal(text)),
         Expr::Boolean(flag) => out.push_str(if *flag { "true" } else { "false" }),
-        Expr::Paren(inner) => push(inner, layout, out)?,
+        Expr::Paren(inner) => push_expr(inner, layout, out)?,
         Expr::Binary { op, lhs, rhs } => push_binary(*op, lhs, rhs, layout, out)?,
         Expr::Call { name, args } => {
             let args: Vec<String> = args
@@ -103,19 +103,19 @@ fn call_sql(name: &str, args: &[String]) -> Option<String> {
 fn push_reference(
     name: &str,
     cast: Option<DataType>,
-    layout: &Layout,
+    layout: &ColumnLayout,
     out: &mut String,
 ) -> Result<(), QueryError> {
-    let place = match cast {
-        Some(DataType::Tag) => layout.tag(name).map(|at| format!("g{at}")),
+    let alias = match cast {
+        Some(DataType::Tag) => layout.tag_index(name).map(|index| format!("g{index}")),
         Some(cast) => layout
-            .field(name, field_type(cast, name)?)
-            .map(|at| format!("f{at}")),
+            .field_index(name, field_type(cast, name)?)
+            .map(|index| format!("f{index}")),
         None => None,
     };
-    let place =
-        place.ok_or_else(|| QueryError::Internal(format!("unresolved reference {name}")))?;
-    out.push_str(&place);
+    let alias =
+        alias.ok_or_else(|| QueryError::Internal(format!("unresolved reference {name}")))?;
+    out.push_str(&alias);
     Ok(())
 }
 
@@ -123,7 +123,7 @@ fn push_binary(
     op: BinaryOp,
     lhs: &Expr,
     rhs: &Expr,
-    layout: &Layout,
+    layout: &ColumnLayout,
     out: &mut String,
 ) -> Result<(), QueryError> {
     if matches!(op, BinaryOp::EqRegex | BinaryOp::NotEqRegex) {
@@ -166,7 +166,7 @@ fn push_match(
     positive: bool,
     lhs: &Expr,
     rhs: &Expr,
-    layout: &Layout,
+    layout: &ColumnLayout,
     out: &mut String,
 ) -> Result<(), QueryError> {
     let Expr::Regex(pattern) = rhs else {

@@ -8,21 +8,21 @@ use arrow_array::{ArrayRef, RecordBatch};
 use arrow_schema::{DataType, Field, Schema, SchemaRef};
 use chdb::{ChdbError, Pool, Query, TableReader};
 use influxql::ast::{BinaryOp, Expr};
-use storage::{Engine, ReadView, convert, data_type_of};
+use storage::{Engine, ReadView, arrow_type, convert};
 use tracing::Span;
 
-use super::sources::{Sources, sources_of};
-use super::sql::query_of;
+use super::sources::{ScanSources, collect_sources};
+use super::sql::query_sql;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::metrics;
-use crate::read::cost::ROWS_FOR_ONE_THREAD;
-use crate::read::layout::Layout;
-use crate::read::open::open;
-use crate::read::plan::plan_of;
-use crate::scan::{AggregateFunction, Batches, Output, Reader, Scan, ScanPlan};
+use crate::read::cost::MAX_SINGLE_THREAD_ROWS;
+use crate::read::layout::ColumnLayout;
+use crate::read::open::open_view;
+use crate::read::plan::base_plan;
+use crate::scan::{AggregateFunction, Batches, Scan, ScanOutput, ScanPlan, ScanReader};
 
-/// A [`Reader`] over the storage engine and the embedded ClickHouse.
+/// A [`ScanReader`] over the storage engine and the embedded ClickHouse.
 pub struct ClickHouseReader {
     engine: Arc<Engine>,
     pool: Arc<Pool>,
@@ -31,23 +31,23 @@ pub struct ClickHouseReader {
 }
 
 /// A scan that ClickHouse is executing.
-struct Running {
+struct RunningScan {
     span: Span,
-    since: Instant,
+    start: Instant,
 }
 
-impl Running {
+impl RunningScan {
     fn begin(streamed: bool) -> Self {
         Self {
             span: tracing::debug_span!("chdb", streamed),
-            since: Instant::now(),
+            start: Instant::now(),
         }
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningScan {
     fn drop(&mut self) {
-        metrics::chdb_query(self.since.elapsed());
+        metrics::record_chdb_query(self.start.elapsed());
     }
 }
 
@@ -69,11 +69,11 @@ impl ClickHouseReader {
 
 /// Returns true if batches are read while ClickHouse is still executing the query.
 fn is_streamed(scan: &Scan) -> bool {
-    matches!(scan.output, Output::Rows { limit: None, .. })
+    matches!(scan.output, ScanOutput::Rows { limit: None, .. })
 }
 
 /// A scan that is ready to be executed.
-struct Prepared {
+struct PreparedScan {
     sql: String,
     tables: Vec<(String, TableReader)>,
     plan: ScanPlan,
@@ -81,7 +81,7 @@ struct Prepared {
     view: Arc<ReadView>,
 }
 
-impl Reader for ClickHouseReader {
+impl ScanReader for ClickHouseReader {
     fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<Batches, QueryError> {
         context.check()?;
         let prepared = self.prepare(scan, context)?;
@@ -104,11 +104,11 @@ impl ClickHouseReader {
     /// Executes the query. The batches own the view, and so does ClickHouse until the query has ended.
     fn execute(
         &self,
-        prepared: Prepared,
+        prepared: PreparedScan,
         scan: &Scan,
         context: &QueryContext,
     ) -> Result<Batches, QueryError> {
-        let Prepared {
+        let PreparedScan {
             sql,
             tables,
             plan,
@@ -117,26 +117,26 @@ impl ClickHouseReader {
         tracing::debug!(sql, "scan");
         context.scan_budget.add(plan.rows, plan.file_bytes);
         let streamed = is_streamed(scan);
-        let running = Running::begin(streamed);
+        let running = RunningScan::begin(streamed);
         let mut batches = self
             .pool
             .query(Query {
                 sql,
                 tables,
                 streamed,
-                held: Some(view.clone()),
+                keep_alive: Some(view.clone()),
             })
             .map_err(|error| query_error(&error, context))?;
-        let schema = schema_of(scan);
+        let schema = output_schema(scan);
         let context = context.clone();
         Ok(Box::new(std::iter::from_fn(move || {
             // The query runs until its last batch is read or the reader is dropped.
-            let _reading = running.span.enter();
+            let _span_guard = running.span.enter();
             let _files = &view;
             let batch = batches.next_within(context.time_left())?;
             Some(context.check().and_then(|()| {
                 let batch = batch.map_err(|error| query_error(&error, &context))?;
-                conform(&batch, &schema)
+                convert_batch(&batch, &schema)
             }))
         })))
     }
@@ -144,39 +144,48 @@ impl ClickHouseReader {
 
 impl ClickHouseReader {
     /// The SQL of a scan; empty if there is nothing to read.
-    fn prepare(&self, scan: &Scan, context: &QueryContext) -> Result<Option<Prepared>, QueryError> {
-        let Some((mut view, _settled)) = open(&self.engine, scan, &context.scan_budget)? else {
+    fn prepare(
+        &self,
+        scan: &Scan,
+        context: &QueryContext,
+    ) -> Result<Option<PreparedScan>, QueryError> {
+        let Some((mut view, _fully_filtered)) =
+            open_view(&self.engine, scan, &context.scan_budget)?
+        else {
             return Ok(None);
         };
-        let mut layout = Layout::new(scan, &view)?;
+        let mut layout = ColumnLayout::new(scan, &view)?;
         view.merge_cast_files(&layout.column_ids());
         let view = Arc::new(view);
-        if matches!(scan.output, Output::Rows { .. }) {
-            layout = layout.with_every_tag(&view);
+        if matches!(scan.output, ScanOutput::Rows { .. }) {
+            layout = layout.with_all_tags(&view);
         }
         let layout = Arc::new(layout);
-        let Sources {
+        let ScanSources {
             selects,
             tables,
             rows,
-        } = sources_of(&view, &layout)?;
+        } = collect_sources(&view, &layout)?;
         let plan = ScanPlan {
             executor: "clickhouse",
             reason: "query.executor is clickhouse",
             rows,
-            ..plan_of(&view)
+            ..base_plan(&view)
         };
         let sql = if selects.is_empty() {
             String::new()
         } else {
             let mut settings = self.settings(rows, context, is_streamed(scan));
-            if scan.filter.as_ref().is_some_and(repeats_a_comparison) {
+            if scan.filter.as_ref().is_some_and(has_repeated_comparison) {
                 // Up to version 26.7, ClickHouse loses comparisons that it has evaluated while reading.
                 settings.push_str(", optimize_move_to_prewhere = 0");
             }
-            format!("{} SETTINGS {settings}", query_of(scan, &layout, &selects)?)
+            format!(
+                "{} SETTINGS {settings}",
+                query_sql(scan, &layout, &selects)?
+            )
         };
-        Ok(Some(Prepared {
+        Ok(Some(PreparedScan {
             sql,
             tables,
             plan,
@@ -188,7 +197,7 @@ impl ClickHouseReader {
 impl ClickHouseReader {
     fn settings(&self, rows: u64, context: &QueryContext, streamed: bool) -> String {
         let threads = match self.threads_max {
-            _ if rows <= ROWS_FOR_ONE_THREAD => 1,
+            _ if rows <= MAX_SINGLE_THREAD_ROWS => 1,
             0 => std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
             threads => threads,
         };
@@ -199,9 +208,9 @@ impl ClickHouseReader {
             context.memory_bytes_max / 3
         );
         // For a streamed query, ClickHouse would also count the time that the client takes to read.
-        if let Some(left) = context.time_left().filter(|_| !streamed) {
+        if let Some(time_left) = context.time_left().filter(|_| !streamed) {
             // Zero would mean no limit.
-            let seconds = left.as_secs_f64().max(0.001);
+            let seconds = time_left.as_secs_f64().max(0.001);
             settings.push_str(&format!(", max_execution_time = {seconds:.3}"));
         }
         settings
@@ -209,7 +218,7 @@ impl ClickHouseReader {
 }
 
 /// Returns true if a condition contains the same comparison twice.
-fn repeats_a_comparison(filter: &Expr) -> bool {
+fn has_repeated_comparison(filter: &Expr) -> bool {
     let (mut seen, mut repeats) = (HashSet::new(), false);
     filter.walk(&mut |expr| {
         if let Expr::Binary { op, .. } = expr
@@ -224,48 +233,48 @@ fn repeats_a_comparison(filter: &Expr) -> bool {
 fn query_error(error: &ChdbError, context: &QueryContext) -> QueryError {
     match error {
         ChdbError::Timeout => QueryError::Timeout,
-        ChdbError::Memory => QueryError::Memory {
+        ChdbError::Memory => QueryError::MemoryLimit {
             limit_bytes: context.memory_bytes_max,
         },
         other => QueryError::Internal(other.to_string()),
     }
 }
 
-/// The schema that [`Output`] specifies.
-fn schema_of(scan: &Scan) -> SchemaRef {
+/// The schema that [`ScanOutput`] specifies.
+fn output_schema(scan: &Scan) -> SchemaRef {
     let mut fields: Vec<Field> = (0..scan.dimensions.len())
-        .map(|at| Field::new(format!("d{at}"), DataType::Utf8, true))
+        .map(|index| Field::new(format!("d{index}"), DataType::Utf8, true))
         .collect();
     fields.push(Field::new("time", DataType::Int64, true));
     match &scan.output {
-        Output::Rows {
-            fields: wanted,
+        ScanOutput::Rows {
+            fields: output_fields,
             tags,
             ..
         } => {
-            for (at, field) in wanted.iter().enumerate() {
+            for (index, field) in output_fields.iter().enumerate() {
                 fields.push(Field::new(
-                    format!("v{at}"),
-                    data_type_of(field.field_type),
+                    format!("v{index}"),
+                    arrow_type(field.field_type),
                     true,
                 ));
             }
-            for at in 0..tags.len() {
-                fields.push(Field::new(format!("w{at}"), DataType::Utf8, true));
+            for index in 0..tags.len() {
+                fields.push(Field::new(format!("w{index}"), DataType::Utf8, true));
             }
         }
-        Output::Aggregates { calls, .. } => {
-            for (at, call) in calls.iter().enumerate() {
+        ScanOutput::Aggregates { calls, .. } => {
+            for (index, call) in calls.iter().enumerate() {
                 let data_type = match call.function {
                     AggregateFunction::Count | AggregateFunction::CountDistinct => DataType::Int64,
                     AggregateFunction::Mean
                     | AggregateFunction::Stddev
                     | AggregateFunction::Median => DataType::Float64,
-                    _ => data_type_of(call.field.field_type),
+                    _ => arrow_type(call.field.field_type),
                 };
-                fields.push(Field::new(format!("v{at}"), data_type, true));
+                fields.push(Field::new(format!("v{index}"), data_type, true));
                 if call.with_time {
-                    fields.push(Field::new(format!("w{at}"), DataType::Int64, true));
+                    fields.push(Field::new(format!("w{index}"), DataType::Int64, true));
                 }
             }
         }
@@ -274,17 +283,17 @@ fn schema_of(scan: &Scan) -> SchemaRef {
 }
 
 /// Converts a batch from ClickHouse to the specified schema.
-fn conform(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, QueryError> {
-    let fail = |error: arrow_schema::ArrowError| {
+fn convert_batch(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, QueryError> {
+    let to_error = |error: arrow_schema::ArrowError| {
         QueryError::Internal(format!(
             "ClickHouse returned a result with an unexpected schema: {error}"
         ))
     };
     let mut arrays: Vec<ArrayRef> = Vec::with_capacity(batch.num_columns());
     for (array, field) in batch.columns().iter().zip(schema.fields()) {
-        arrays.push(convert(array, field.data_type()).map_err(fail)?);
+        arrays.push(convert(array, field.data_type()).map_err(to_error)?);
     }
-    RecordBatch::try_new(schema.clone(), arrays).map_err(fail)
+    RecordBatch::try_new(schema.clone(), arrays).map_err(to_error)
 }
 
 #[cfg(test)]

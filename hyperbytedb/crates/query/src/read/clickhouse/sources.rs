@@ -10,15 +10,15 @@ use arrow_select::filter::filter_record_batch;
 use chdb::{TableReader, identifier, literal};
 use points::FieldType;
 use storage::{
-    FileEntry, FileHandle, ReadView, Rows, SortedRun, StorageError, data_type_of, tag_array,
+    FileEntry, FileHandle, ReadView, Rows, SortedRun, StorageError, arrow_type, tag_array,
 };
 
-use crate::read::cost::SELECTIVE_ROWS;
+use crate::read::cost::MAX_STREAMED_FILE_ROWS;
 use crate::read::field::field_array;
-use crate::read::layout::{FieldColumn, Layout};
+use crate::read::layout::{ColumnLayout, FieldColumn};
 
 /// `SELECT` statements whose union is the input of the query, and the Arrow tables that they name.
-pub struct Sources {
+pub struct ScanSources {
     pub selects: Vec<String>,
     pub tables: Vec<(String, TableReader)>,
     /// The approximate number of rows in all sources.
@@ -26,61 +26,70 @@ pub struct Sources {
 }
 
 /// Each use of a stream needs a unique name.
-static NAMES: AtomicU64 = AtomicU64::new(0);
+static NEXT_STREAM_ID: AtomicU64 = AtomicU64::new(0);
 
 /// Collects all sources of the view.
 ///
 /// # Errors
 /// When a file is missing or corrupt.
-pub fn sources_of(view: &Arc<ReadView>, layout: &Arc<Layout>) -> Result<Sources, StorageError> {
-    let mut sources = Sources {
+pub fn collect_sources(
+    view: &Arc<ReadView>,
+    layout: &Arc<ColumnLayout>,
+) -> Result<ScanSources, StorageError> {
+    let mut sources = ScanSources {
         selects: Vec::new(),
         tables: Vec::new(),
         rows: 0,
     };
-    let mut scanned: Vec<&FileEntry> = Vec::new();
-    let mut units: Vec<ScanUnit> = Vec::new();
+    let mut scanned_files: Vec<&FileEntry> = Vec::new();
+    let mut units: Vec<StreamedUnit> = Vec::new();
     for file in &view.files {
         if view.is_merged(file.min_time, file.max_time) {
             continue;
         }
         // ClickHouse silently skips missing files in a list.
-        view.bring_file(file)?;
+        view.ensure_local(file)?;
         let rows = view.selected_rows(file)?;
         sources.rows += rows;
         match rows {
             0 => {}
-            rows if view.selection().is_some() && rows <= SELECTIVE_ROWS => {
-                units.push(ScanUnit::File(file.clone()));
+            rows if view.selection().is_some() && rows <= MAX_STREAMED_FILE_ROWS => {
+                units.push(StreamedUnit::File(file.clone()));
             }
-            _ => scanned.push(file),
+            _ => scanned_files.push(file),
         }
     }
-    for (columns, files) in by_columns(view, layout, scanned) {
+    for (columns, files) in group_by_columns(view, layout, scanned_files) {
         let select = select_files(view, layout, &columns, &files);
         sources.selects.push(select);
     }
     for run in &view.runs {
         if !view.is_merged(run.min_time, run.max_time) {
             sources.rows += run.rows.len() as u64;
-            units.push(ScanUnit::Run(run.clone()));
+            units.push(StreamedUnit::Run(run.clone()));
         }
     }
     let slices = view.merge_slices();
-    sources.rows += if slices.is_empty() { 0 } else { SELECTIVE_ROWS };
-    units.extend(slices.into_iter().map(ScanUnit::Slice));
+    sources.rows += if slices.is_empty() {
+        0
+    } else {
+        MAX_STREAMED_FILE_ROWS
+    };
+    units.extend(slices.into_iter().map(StreamedUnit::Slice));
     if !units.is_empty() {
-        let name = format!("s{}", NAMES.fetch_add(1, Ordering::Relaxed));
+        let name = format!("s{}", NEXT_STREAM_ID.fetch_add(1, Ordering::Relaxed));
         sources
             .selects
             .push(format!("SELECT * FROM ArrowStream({})", literal(&name)));
-        sources.tables.push((name, reader_of(view, layout, units)));
+        sources
+            .tables
+            .push((name, stream_reader(view, layout, units)));
     }
     Ok(sources)
 }
 
 /// Rows that ClickHouse receives as a stream.
-enum ScanUnit {
+enum StreamedUnit {
     /// The selected rows of a file.
     File(Arc<FileHandle>),
     Run(SortedRun),
@@ -90,26 +99,26 @@ enum ScanUnit {
 
 /// The condition on times outside the windows that are merged beforehand. It names the file's own column, so that
 /// ClickHouse can skip row groups and pages by it.
-fn outside_windows(view: &ReadView) -> String {
-    let at = |time: i64| format!("fromUnixTimestamp64Nano(toInt64({time}), 'UTC')");
-    let mut units = Vec::new();
+fn time_condition_sql(view: &ReadView) -> String {
+    let time_sql = |time: i64| format!("fromUnixTimestamp64Nano(toInt64({time}), 'UTC')");
+    let mut conditions = Vec::new();
     if view.files.iter().any(|file| file.min_time < view.time.0) {
-        units.push(format!("s.time >= {}", at(view.time.0)));
+        conditions.push(format!("s.time >= {}", time_sql(view.time.0)));
     }
     if view.files.iter().any(|file| file.max_time > view.time.1) {
-        units.push(format!("s.time <= {}", at(view.time.1)));
+        conditions.push(format!("s.time <= {}", time_sql(view.time.1)));
     }
     for (from, to) in &view.windows {
-        units.push(format!(
+        conditions.push(format!(
             "NOT (s.time >= {} AND s.time <= {})",
-            at(*from),
-            at(*to)
+            time_sql(*from),
+            time_sql(*to)
         ));
     }
-    if units.is_empty() {
-        units.push("1".to_string());
+    if conditions.is_empty() {
+        conditions.push("1".to_string());
     }
-    units.join(" AND ")
+    conditions.join(" AND ")
 }
 
 /// How a file holds the tags and fields of the layout.
@@ -122,9 +131,9 @@ struct FileColumns {
 }
 
 /// Groups files by their columns. A field that existed before a tag of the same name keeps its column.
-fn by_columns<'f>(
+fn group_by_columns<'f>(
     view: &ReadView,
-    layout: &Layout,
+    layout: &ColumnLayout,
     files: Vec<&'f FileEntry>,
 ) -> BTreeMap<FileColumns, Vec<&'f FileEntry>> {
     let column = |file: &FileEntry, key: &String| {
@@ -138,7 +147,7 @@ fn by_columns<'f>(
         let columns = FileColumns {
             tags: tags.map(|key| column(file, key)).collect(),
             dropped: fields
-                .map(|field| view.has_dropped(file, &field.name))
+                .map(|field| view.is_field_dropped(file, &field.name))
                 .collect(),
         };
         groups.entry(columns).or_default().push(file);
@@ -148,28 +157,28 @@ fn by_columns<'f>(
 
 fn select_files(
     view: &ReadView,
-    layout: &Layout,
-    held: &FileColumns,
+    layout: &ColumnLayout,
+    file_columns: &FileColumns,
     files: &[&FileEntry],
 ) -> String {
     // The table's name as a prefix keeps columns apart from the short names.
     let mut columns = vec!["toUnixTimestamp64Nano(s.time) AS t".to_string()];
     let mut structure = vec!["`time` DateTime64(9, \'UTC\')".to_string()];
-    for (at, (key, column)) in layout.tags.iter().zip(&held.tags).enumerate() {
-        let known =
+    for (index, (key, column)) in layout.tags.iter().zip(&file_columns.tags).enumerate() {
+        let tag_exists =
             view.tag_keys.contains(key) || files.iter().any(|file| file.tag_keys.contains(key));
-        if let Some(column) = column.as_ref().filter(|_| known) {
+        if let Some(column) = column.as_ref().filter(|_| tag_exists) {
             let name = identifier(column);
             structure.push(format!("{name} LowCardinality(String)"));
-            columns.push(format!("s.{name} AS g{at}"));
+            columns.push(format!("s.{name} AS g{index}"));
         } else {
-            columns.push(format!("toLowCardinality('') AS g{at}"));
+            columns.push(format!("toLowCardinality('') AS g{index}"));
         }
     }
-    for (at, (field, dropped)) in layout.fields.iter().zip(&held.dropped).enumerate() {
+    for (index, (field, dropped)) in layout.fields.iter().zip(&file_columns.dropped).enumerate() {
         if *dropped {
-            let none = sql_type(field.field_type);
-            columns.push(format!("CAST(NULL AS {none}) AS f{at}"));
+            let null_type = sql_type(field.field_type);
+            columns.push(format!("CAST(NULL AS {null_type}) AS f{index}"));
             continue;
         }
         for (_, physical, column_type) in &field.columns {
@@ -179,17 +188,17 @@ fn select_files(
                 structure.push(column);
             }
         }
-        columns.push(format!("{} AS f{at}", field_sql(field)));
+        columns.push(format!("{} AS f{index}", field_sql(field)));
     }
     // A list of names must follow a directory. ClickHouse would take a path that begins with a brace as relative, and
     // find nothing.
     let paths: Vec<&str> = files.iter().map(|file| file.path.as_str()).collect();
-    let below = match paths.as_slice() {
+    let relative_paths = match paths.as_slice() {
         [path] => (*path).to_string(),
         paths => format!("{{{}}}", paths.join(",")),
     };
     let path = format!(
-        "{}/{below}",
+        "{}/{relative_paths}",
         view.root().to_string_lossy().trim_end_matches('/')
     );
     format!(
@@ -197,7 +206,7 @@ fn select_files(
         columns.join(", "),
         literal(&path),
         literal(&structure.join(", ")),
-        outside_windows(view)
+        time_condition_sql(view)
     )
 }
 
@@ -231,41 +240,45 @@ fn sql_type(field_type: FieldType) -> &'static str {
     }
 }
 
-fn schema_of(layout: &Layout) -> SchemaRef {
+fn stream_schema(layout: &ColumnLayout) -> SchemaRef {
     let mut fields = vec![Field::new("t", DataType::Int64, false)];
-    for at in 0..layout.tags.len() {
+    for index in 0..layout.tags.len() {
         let dictionary = DataType::Dictionary(Box::new(DataType::Int32), Box::new(DataType::Utf8));
-        fields.push(Field::new(format!("g{at}"), dictionary, false));
+        fields.push(Field::new(format!("g{index}"), dictionary, false));
     }
-    for (at, field) in layout.fields.iter().enumerate() {
+    for (index, field) in layout.fields.iter().enumerate() {
         fields.push(Field::new(
-            format!("f{at}"),
-            data_type_of(field.field_type),
+            format!("f{index}"),
+            arrow_type(field.field_type),
             true,
         ));
     }
     Arc::new(Schema::new(fields))
 }
 
-fn reader_of(view: &Arc<ReadView>, layout: &Arc<Layout>, units: Vec<ScanUnit>) -> TableReader {
-    let schema = schema_of(layout);
-    let (of_batches, layout, view) = (schema.clone(), layout.clone(), view.clone());
+fn stream_reader(
+    view: &Arc<ReadView>,
+    layout: &Arc<ColumnLayout>,
+    units: Vec<StreamedUnit>,
+) -> TableReader {
+    let schema = stream_schema(layout);
+    let (batch_schema, layout, view) = (schema.clone(), layout.clone(), view.clone());
     let columns = layout.column_ids();
     let batches = units.into_iter().map(move |unit| {
-        let fail = |error: StorageError| ArrowError::ExternalError(Box::new(error));
+        let to_error = |error: StorageError| ArrowError::ExternalError(Box::new(error));
         let (owned, run);
         let rows: &Rows = match unit {
-            ScanUnit::Slice(slice) => {
-                owned = view.merge_slice(slice, &columns).map_err(fail)?;
-                return batch_of(&view, &layout, &of_batches, &owned);
+            StreamedUnit::Slice(slice) => {
+                owned = view.merge_slice(slice, &columns).map_err(to_error)?;
+                return rows_to_batch(&view, &layout, &batch_schema, &owned);
             }
-            ScanUnit::File(file) => {
-                owned = view.read_file(&file, &columns).map_err(fail)?;
+            StreamedUnit::File(file) => {
+                owned = view.read_file(&file, &columns).map_err(to_error)?;
                 &owned
             }
-            ScanUnit::Run(of_view) => {
-                run = of_view;
-                match view.part_of_run(&run, view.time, &columns) {
+            StreamedUnit::Run(view_run) => {
+                run = view_run;
+                match view.slice_run(&run, view.time, &columns) {
                     Some(unit) => {
                         owned = unit;
                         &owned
@@ -274,15 +287,19 @@ fn reader_of(view: &Arc<ReadView>, layout: &Arc<Layout>, units: Vec<ScanUnit>) -
                 }
             }
         };
-        let batch = batch_of(&view, &layout, &of_batches, rows)?;
-        outside(&view, rows, batch)
+        let batch = rows_to_batch(&view, &layout, &batch_schema, rows)?;
+        filter_by_time(&view, rows, batch)
     });
     Box::new(RecordBatchIterator::new(batches, schema))
 }
 
 /// Removes the rows outside the view's time range and those in its windows.
-fn outside(view: &ReadView, rows: &Rows, batch: RecordBatch) -> Result<RecordBatch, ArrowError> {
-    let wanted = |time: i64| {
+fn filter_by_time(
+    view: &ReadView,
+    rows: &Rows,
+    batch: RecordBatch,
+) -> Result<RecordBatch, ArrowError> {
+    let is_selected = |time: i64| {
         time >= view.time.0
             && time <= view.time.1
             && !view
@@ -290,17 +307,21 @@ fn outside(view: &ReadView, rows: &Rows, batch: RecordBatch) -> Result<RecordBat
                 .iter()
                 .any(|(from, to)| *from <= time && time <= *to)
     };
-    if rows.times.iter().all(|time| wanted(*time)) {
+    if rows.times.iter().all(|time| is_selected(*time)) {
         return Ok(batch);
     }
-    let keep = rows.times.iter().map(|time| Some(wanted(*time))).collect();
+    let keep = rows
+        .times
+        .iter()
+        .map(|time| Some(is_selected(*time)))
+        .collect();
     filter_record_batch(&batch, &keep)
 }
 
 /// Converts rows to a batch with the short names of the layout.
-fn batch_of(
+fn rows_to_batch(
     view: &ReadView,
-    layout: &Layout,
+    layout: &ColumnLayout,
     schema: &SchemaRef,
     rows: &Rows,
 ) -> Result<RecordBatch, ArrowError> {
@@ -312,35 +333,35 @@ fn batch_of(
     RecordBatch::try_new(schema.clone(), arrays)
 }
 
-fn tag_arrays(view: &ReadView, layout: &Layout, rows: &Rows) -> Vec<ArrayRef> {
+fn tag_arrays(view: &ReadView, layout: &ColumnLayout, rows: &Rows) -> Vec<ArrayRef> {
     if layout.tags.is_empty() {
         return Vec::new();
     }
     // Run-length encodes the series, so that the tags of each are looked up once.
-    let mut stretches: Vec<(u32, usize)> = Vec::new();
+    let mut series_runs: Vec<(u32, usize)> = Vec::new();
     for series in &rows.series {
-        match stretches.last_mut() {
+        match series_runs.last_mut() {
             Some((last, count)) if last == series => *count += 1,
-            _ => stretches.push((*series, 1)),
+            _ => series_runs.push((*series, 1)),
         }
     }
     let mut tags: HashMap<u32, Vec<String>> = HashMap::new();
-    view.table.with_series(|all| {
-        for (series, _) in &stretches {
+    view.table.with_series(|series_index| {
+        for (series, _) in &series_runs {
             tags.entry(*series).or_insert_with(|| {
-                let set = all.tags(*series);
+                let set = series_index.tags(*series);
                 let value = |key: &String| {
-                    let found = set.0.iter().find(|(other, _)| other == key);
-                    found.map_or(String::new(), |(_, value)| value.clone())
+                    let tag = set.0.iter().find(|(other, _)| other == key);
+                    tag.map_or(String::new(), |(_, value)| value.clone())
                 };
                 layout.tags.iter().map(value).collect()
             });
         }
     });
     (0..layout.tags.len())
-        .map(|at| {
-            let value = |(series, count): &(u32, usize)| (tags[series][at].as_str(), *count);
-            tag_array(stretches.iter().map(value))
+        .map(|index| {
+            let value = |(series, count): &(u32, usize)| (tags[series][index].as_str(), *count);
+            tag_array(series_runs.iter().map(value))
         })
         .collect()
 }

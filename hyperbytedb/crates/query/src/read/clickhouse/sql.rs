@@ -5,57 +5,65 @@ use points::FieldType;
 
 use super::filter::to_sql;
 use crate::error::QueryError;
-use crate::read::layout::Layout;
-use crate::scan::{Aggregate, AggregateFunction, Output, Percent, Scan, Window};
+use crate::read::layout::ColumnLayout;
+use crate::scan::{AggregateCall, AggregateFunction, BucketInterval, Percent, Scan, ScanOutput};
 
 /// The complete query over the union of `selects`, without settings.
 ///
 /// # Errors
 /// When the filter cannot be expressed in SQL.
-pub fn query_of(scan: &Scan, layout: &Layout, selects: &[String]) -> Result<String, QueryError> {
+pub fn query_sql(
+    scan: &Scan,
+    layout: &ColumnLayout,
+    selects: &[String],
+) -> Result<String, QueryError> {
     let from = format!("({})", selects.join(" UNION ALL "));
     match &scan.output {
-        Output::Rows {
+        ScanOutput::Rows {
             fields,
             tags,
             limit,
             ..
         } => {
-            let at = |name: &str, field_type| {
+            let field_alias = |name: &str, field_type| {
                 layout
-                    .field(name, field_type)
-                    .map_or("NULL".to_string(), |at| format!("f{at}"))
+                    .field_index(name, field_type)
+                    .map_or("NULL".to_string(), |index| format!("f{index}"))
             };
             let fields: Vec<String> = fields
                 .iter()
-                .map(|field| at(&field.name, field.field_type))
+                .map(|field| field_alias(&field.name, field.field_type))
                 .collect();
-            let tags = tag_names(tags, layout);
+            let tags = tag_aliases(tags, layout);
             rows_query(scan, layout, &from, &fields, &tags, *limit)
         }
-        Output::Aggregates { window, calls } => {
+        ScanOutput::Aggregates { window, calls } => {
             aggregate_query(scan, layout, &from, *window, calls)
         }
     }
 }
 
-fn tag_names(keys: &[String], layout: &Layout) -> Vec<String> {
+fn tag_aliases(keys: &[String], layout: &ColumnLayout) -> Vec<String> {
     keys.iter()
         .map(|key| {
             layout
-                .tag(key)
-                .map_or("''".to_string(), |at| format!("g{at}"))
+                .tag_index(key)
+                .map_or("''".to_string(), |index| format!("g{index}"))
         })
         .collect()
 }
 
-fn where_of(filter: Option<&Expr>, layout: &Layout, also: &str) -> Result<String, QueryError> {
+fn where_clause(
+    filter: Option<&Expr>,
+    layout: &ColumnLayout,
+    extra_condition: &str,
+) -> Result<String, QueryError> {
     let mut parts = Vec::new();
     if let Some(filter) = filter {
         parts.push(to_sql(filter, layout)?);
     }
-    if !also.is_empty() {
-        parts.push(format!("({also})"));
+    if !extra_condition.is_empty() {
+        parts.push(format!("({extra_condition})"));
     }
     Ok(match parts.as_slice() {
         [] => String::new(),
@@ -65,39 +73,39 @@ fn where_of(filter: Option<&Expr>, layout: &Layout, also: &str) -> Result<String
 
 fn rows_query(
     scan: &Scan,
-    layout: &Layout,
+    layout: &ColumnLayout,
     from: &str,
     fields: &[String],
     tags: &[String],
     limit: Option<u64>,
 ) -> Result<String, QueryError> {
-    let dimensions = tag_names(&scan.dimensions, layout);
-    let any: Vec<String> = fields
+    let dimensions = tag_aliases(&scan.dimensions, layout);
+    let not_null_checks: Vec<String> = fields
         .iter()
         .map(|field| format!("isNotNull({field})"))
         .collect();
-    let condition = where_of(scan.filter.as_ref(), layout, &any.join(" OR "))?;
+    let condition = where_clause(scan.filter.as_ref(), layout, &not_null_checks.join(" OR "))?;
     let mut columns: Vec<String> = Vec::new();
-    for (at, column) in dimensions.iter().enumerate() {
-        columns.push(format!("toString({column}) AS d{at}"));
+    for (index, column) in dimensions.iter().enumerate() {
+        columns.push(format!("toString({column}) AS d{index}"));
     }
     columns.push("t AS time".to_string());
-    for (at, column) in fields.iter().enumerate() {
-        columns.push(format!("{column} AS v{at}"));
+    for (index, column) in fields.iter().enumerate() {
+        columns.push(format!("{column} AS v{index}"));
     }
-    for (at, column) in tags.iter().enumerate() {
-        columns.push(format!("toString({column}) AS w{at}"));
+    for (index, column) in tags.iter().enumerate() {
+        columns.push(format!("toString({column}) AS w{index}"));
     }
     let direction = if scan.descending { " DESC" } else { "" };
     let mut order = dimensions.clone();
     order.push(format!("t{direction}"));
     // Points of different series with equal times are ordered too, so that repeated queries return the same result.
     let nulls = if scan.descending { "LAST" } else { "FIRST" };
-    for at in scan.output.texts_in_front() {
-        let column = fields.iter().chain(tags).nth(at);
+    for index in scan.output.leading_text_columns() {
+        let column = fields.iter().chain(tags).nth(index);
         order.extend(column.map(|column| format!("{column}{direction} NULLS {nulls}")));
     }
-    for tag in (0..layout.tags.len()).map(|at| format!("g{at}")) {
+    for tag in (0..layout.tags.len()).map(|index| format!("g{index}")) {
         if !order.contains(&tag) {
             order.push(format!("{tag}{direction}"));
         }
@@ -116,26 +124,26 @@ fn rows_query(
 
 fn aggregate_query(
     scan: &Scan,
-    layout: &Layout,
+    layout: &ColumnLayout,
     from: &str,
-    window: Option<Window>,
-    calls: &[Aggregate],
+    window: Option<BucketInterval>,
+    calls: &[AggregateCall],
 ) -> Result<String, QueryError> {
-    let dimensions = tag_names(&scan.dimensions, layout);
+    let dimensions = tag_aliases(&scan.dimensions, layout);
     let fields: Vec<usize> = calls
         .iter()
-        .filter_map(|call| layout.field(&call.field.name, call.field.field_type))
+        .filter_map(|call| layout.field_index(&call.field.name, call.field.field_type))
         .collect();
-    let mut any: Vec<String> = fields
+    let mut not_null_checks: Vec<String> = fields
         .iter()
-        .map(|at| format!("isNotNull(f{at})"))
+        .map(|index| format!("isNotNull(f{index})"))
         .collect();
-    any.dedup();
-    let condition = where_of(scan.filter.as_ref(), layout, &any.join(" OR "))?;
+    not_null_checks.dedup();
+    let condition = where_clause(scan.filter.as_ref(), layout, &not_null_checks.join(" OR "))?;
     let mut columns: Vec<String> = Vec::new();
     let mut groups: Vec<String> = Vec::new();
-    for (at, column) in dimensions.iter().enumerate() {
-        columns.push(format!("toString({column}) AS d{at}"));
+    for (index, column) in dimensions.iter().enumerate() {
+        columns.push(format!("toString({column}) AS d{index}"));
         groups.push(column.clone());
     }
     if window.is_some() {
@@ -144,17 +152,17 @@ fn aggregate_query(
     } else {
         columns.push(format!("toInt64({}) AS time", scan.time.min));
     }
-    for (at, call) in calls.iter().enumerate() {
+    for (index, call) in calls.iter().enumerate() {
         let field = layout
-            .field(&call.field.name, call.field.field_type)
-            .map_or("NULL".to_string(), |at| format!("f{at}"));
-        columns.push(format!("{} AS v{at}", call_sql(call, &field)));
+            .field_index(&call.field.name, call.field.field_type)
+            .map_or("NULL".to_string(), |index| format!("f{index}"));
+        columns.push(format!("{} AS v{index}", call_sql(call, &field)));
         if call.with_time {
             let time = time_sql(call, &field, scan.descending);
-            columns.push(format!("{time} AS w{at}"));
+            columns.push(format!("{time} AS w{index}"));
         }
     }
-    let with = window.map_or(String::new(), |window| {
+    let with_clause = window.map_or(String::new(), |window| {
         format!("WITH {} AS b ", bucket_sql(window, scan.time.min))
     });
     let direction = if scan.descending { " DESC" } else { "" };
@@ -174,14 +182,14 @@ fn aggregate_query(
         format!(" ORDER BY {}", order.join(", "))
     };
     Ok(format!(
-        "{with}SELECT {} FROM {from}{condition}{group}{order}",
+        "{with_clause}SELECT {} FROM {from}{condition}{group}{order}",
         columns.join(", ")
     ))
 }
 
 /// The start of the bucket that contains `t`.
-fn bucket_sql(window: Window, min_time: i64) -> String {
-    let Window { every, offset } = window;
+fn bucket_sql(window: BucketInterval, min_time: i64) -> String {
+    let BucketInterval { every, offset } = window;
     if min_time >= offset {
         format!("t - (t - {offset}) % {every}")
     } else {
@@ -190,10 +198,10 @@ fn bucket_sql(window: Window, min_time: i64) -> String {
     }
 }
 
-fn call_sql(call: &Aggregate, field: &str) -> String {
-    let chosen = |pick: &str, key: &str| {
+fn call_sql(call: &AggregateCall, field: &str) -> String {
+    let selector_sql = |function: &str, key: &str| {
         format!(
-            "if(count({field}) = 0, NULL, {pick}If(assumeNotNull({field}), {key}, isNotNull({field})))"
+            "if(count({field}) = 0, NULL, {function}If(assumeNotNull({field}), {key}, isNotNull({field})))"
         )
     };
     let is_float = call.field.field_type == FieldType::Float;
@@ -204,8 +212,8 @@ fn call_sql(call: &Aggregate, field: &str) -> String {
         AggregateFunction::Mean => format!("avg({field})"),
         AggregateFunction::Min => format!("min({field})"),
         AggregateFunction::Max => format!("max({field})"),
-        AggregateFunction::First => chosen("argMax", &earliest(field)),
-        AggregateFunction::Last => chosen("argMax", &format!("(t, assumeNotNull({field}))")),
+        AggregateFunction::First => selector_sql("argMax", &earliest_key_sql(field)),
+        AggregateFunction::Last => selector_sql("argMax", &format!("(t, assumeNotNull({field}))")),
         // For a single value, ClickHouse returns infinity. Merged partial states of equal values would deviate in the
         // last digits of their means.
         AggregateFunction::Stddev => format!(
@@ -218,7 +226,7 @@ fn call_sql(call: &Aggregate, field: &str) -> String {
              if(length(a) % 2 = 1, 0, toFloat64(a[intDiv(length(a), 2) + 1] - a[intDiv(length(a), 2)]) / 2), \
              [arraySort(groupArrayIf(assumeNotNull({field}), isNotNull({field})))])[1])"
         ),
-        AggregateFunction::Percentile(percent) => at_place(percent, field, "t", 1),
+        AggregateFunction::Percentile(percent) => percentile_sql(percent, field, "t", 1),
         AggregateFunction::Mode => format!(
             "arrayMap(a -> if(countEqual(a.2, arrayMax(a.2)) = 1, a.1[indexOf(a.2, arrayMax(a.2))], NULL), \
              [sumMapIf([assumeNotNull({field})], [toUInt64(1)], isNotNull({field}))])[1]"
@@ -228,7 +236,7 @@ fn call_sql(call: &Aggregate, field: &str) -> String {
 
 /// One part of the (value, time) pair at a percentile's rank, ordered by value and then by `time`; NULL if there are
 /// too few values.
-fn at_place(percent: Percent, field: &str, time: &str, part: u8) -> String {
+fn percentile_sql(percent: Percent, field: &str, time: &str, part: u8) -> String {
     format!(
         "if(count({field}) * {percent} / 100 < 0.5, NULL, arrayMap(a -> a[toInt64(floor(length(a) * {percent} / 100 + 0.5))].{part}, \
          [arraySort(groupArrayIf((assumeNotNull({field}), {time}), isNotNull({field})))])[1])"
@@ -236,16 +244,16 @@ fn at_place(percent: Percent, field: &str, time: &str, part: u8) -> String {
 }
 
 /// A sort key that is greatest for the earliest time, and for equal times for the larger value.
-fn earliest(field: &str) -> String {
+fn earliest_key_sql(field: &str) -> String {
     format!("(bitNot(t), assumeNotNull({field}))")
 }
 
-fn time_sql(call: &Aggregate, field: &str, descending: bool) -> String {
-    let picked = match call.function {
+fn time_sql(call: &AggregateCall, field: &str, descending: bool) -> String {
+    let selected_time = match call.function {
         AggregateFunction::Percentile(percent) if descending => {
-            return format!("bitNot({})", at_place(percent, field, "bitNot(t)", 2));
+            return format!("bitNot({})", percentile_sql(percent, field, "bitNot(t)", 2));
         }
-        AggregateFunction::Percentile(percent) => return at_place(percent, field, "t", 2),
+        AggregateFunction::Percentile(percent) => return percentile_sql(percent, field, "t", 2),
         AggregateFunction::First => format!("minIf(t, isNotNull({field}))"),
         AggregateFunction::Last => format!("maxIf(t, isNotNull({field}))"),
         AggregateFunction::Min => {
@@ -253,5 +261,5 @@ fn time_sql(call: &Aggregate, field: &str, descending: bool) -> String {
         }
         _ => format!("argMaxIf(t, (assumeNotNull({field}), bitNot(t)), isNotNull({field}))"),
     };
-    format!("if(count({field}) = 0, NULL, {picked})")
+    format!("if(count({field}) = 0, NULL, {selected_time})")
 }

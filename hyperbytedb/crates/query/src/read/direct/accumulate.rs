@@ -13,77 +13,89 @@ use points::FieldType;
 use storage::simd::position_of_extreme;
 
 use super::statistics;
-use crate::scan::{Aggregate, AggregateFunction};
+use crate::scan::{AggregateCall, AggregateFunction};
 
 /// Accumulates one aggregate.
-pub trait Accumulate: Send {
+pub trait Accumulator: Send {
     /// Adds the rows `range` of `values` at `times` (ascending) to a slot.
     fn update(&mut self, slot: usize, values: &ArrayRef, times: &[i64], range: Range<usize>);
     /// Merges the state of another accumulator; its slot `i` becomes `slots[i]`.
-    fn merge(&mut self, other: &dyn Accumulate, slots: &[usize]);
+    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]);
     /// Returns the results of the slots in the given order. With `with_time`, a column of times follows the values,
-    /// unless [`Accumulate::again`] finds the times in a second pass.
+    /// unless [`Accumulator::second_pass`] finds the times in a second pass.
     fn finish(&mut self, order: &[usize], with_time: bool) -> Vec<ArrayRef>;
     /// The memory of the retained values, in bytes, if there are more than one per slot.
     fn bytes(&self) -> usize {
         0
     }
     /// Returns true if the result does not depend on the order of the rows.
-    fn is_exact(&self) -> bool {
+    fn is_order_independent(&self) -> bool {
         true
     }
     /// Returns accumulators for a second pass over all rows, which finds the times of the results.
-    fn again(&mut self, _descending: bool) -> Option<Again> {
+    fn second_pass(&mut self, _descending: bool) -> Option<AccumulatorFactory> {
         None
     }
     fn as_any(&self) -> &dyn std::any::Any;
 }
 
 /// Creates accumulators with the same slot numbers as the original one.
-pub type Again = Box<dyn Fn() -> Box<dyn Accumulate> + Send + Sync>;
+pub type AccumulatorFactory = Box<dyn Fn() -> Box<dyn Accumulator> + Send + Sync>;
 
 /// Creates the accumulator of a call.
 #[must_use]
-pub fn accumulator(call: &Aggregate) -> Box<dyn Accumulate> {
+pub fn accumulator(call: &AggregateCall) -> Box<dyn Accumulator> {
     use AggregateFunction::{Count, First, Max, Mean, Min, Sum};
     if let Some(accumulator) = statistics::accumulator(call) {
         return accumulator;
     }
     match (call.function, call.field.field_type) {
-        (Count, _) => Box::new(Counts(Vec::new())),
-        (Sum, FieldType::Float) => Box::new(Sums::<Float64Type>::default()),
-        (Sum, FieldType::Unsigned) => Box::new(Sums::<UInt64Type>::default()),
-        (Sum, _) => Box::new(Sums::<Int64Type>::default()),
-        (Mean, FieldType::Float) => Box::new(Means(Sums::<Float64Type>::default())),
-        (Mean, FieldType::Unsigned) => Box::new(Means(Sums::<UInt64Type>::default())),
-        (Mean, _) => Box::new(Means(Sums::<Int64Type>::default())),
+        (Count, _) => Box::new(CountAccumulator(Vec::new())),
+        (Sum, FieldType::Float) => Box::new(SumAccumulator::<Float64Type>::default()),
+        (Sum, FieldType::Unsigned) => Box::new(SumAccumulator::<UInt64Type>::default()),
+        (Sum, _) => Box::new(SumAccumulator::<Int64Type>::default()),
+        (Mean, FieldType::Float) => {
+            Box::new(MeanAccumulator(SumAccumulator::<Float64Type>::default()))
+        }
+        (Mean, FieldType::Unsigned) => {
+            Box::new(MeanAccumulator(SumAccumulator::<UInt64Type>::default()))
+        }
+        (Mean, _) => Box::new(MeanAccumulator(SumAccumulator::<Int64Type>::default())),
         (function, field_type) => {
-            let choose = match function {
-                Min => Choose::Min,
-                Max => Choose::Max,
-                First => Choose::First,
-                _ => Choose::Last,
+            let selector = match function {
+                Min => SelectorKind::Min,
+                Max => SelectorKind::Max,
+                First => SelectorKind::First,
+                _ => SelectorKind::Last,
             };
             match field_type {
-                FieldType::Float => Box::new(Picks::<PrimitivePick<Float64Type>>::new(choose)),
-                FieldType::Integer => Box::new(Picks::<PrimitivePick<Int64Type>>::new(choose)),
-                FieldType::Unsigned => Box::new(Picks::<PrimitivePick<UInt64Type>>::new(choose)),
-                FieldType::Boolean => Box::new(Picks::<BooleanPick>::new(choose)),
-                FieldType::String => Box::new(Picks::<StringPick>::new(choose)),
+                FieldType::Float => Box::new(
+                    SelectorAccumulator::<PrimitiveSelector<Float64Type>>::new(selector),
+                ),
+                FieldType::Integer => Box::new(
+                    SelectorAccumulator::<PrimitiveSelector<Int64Type>>::new(selector),
+                ),
+                FieldType::Unsigned => Box::new(
+                    SelectorAccumulator::<PrimitiveSelector<UInt64Type>>::new(selector),
+                ),
+                FieldType::Boolean => {
+                    Box::new(SelectorAccumulator::<BooleanSelector>::new(selector))
+                }
+                FieldType::String => Box::new(SelectorAccumulator::<StringSelector>::new(selector)),
             }
         }
     }
 }
 
 /// The state of a slot, created if necessary.
-pub fn slot_of<T: Default + Clone>(slots: &mut Vec<T>, slot: usize) -> &mut T {
+pub fn slot_mut<T: Default + Clone>(slots: &mut Vec<T>, slot: usize) -> &mut T {
     if slots.len() <= slot {
         slots.resize(slot + 1, T::default());
     }
     &mut slots[slot]
 }
 
-fn present(values: &ArrayRef, range: &Range<usize>) -> usize {
+fn count_non_null(values: &ArrayRef, range: &Range<usize>) -> usize {
     match values.nulls() {
         None => range.len(),
         Some(nulls) => range.len() - nulls.slice(range.start, range.len()).null_count(),
@@ -92,22 +104,22 @@ fn present(values: &ArrayRef, range: &Range<usize>) -> usize {
 
 /// A `count` accumulator with the given counts.
 #[must_use]
-pub fn counts_of(slots: Vec<i64>) -> Box<dyn Accumulate> {
-    Box::new(Counts(slots))
+pub fn from_counts(slots: Vec<i64>) -> Box<dyn Accumulator> {
+    Box::new(CountAccumulator(slots))
 }
 
 /// Accumulates `count`.
-struct Counts(Vec<i64>);
+struct CountAccumulator(Vec<i64>);
 
-impl Accumulate for Counts {
+impl Accumulator for CountAccumulator {
     fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
-        *slot_of(&mut self.0, slot) += present(values, &range) as i64;
+        *slot_mut(&mut self.0, slot) += count_non_null(values, &range) as i64;
     }
 
-    fn merge(&mut self, other: &dyn Accumulate, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<Counts>() {
+    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
+        if let Some(other) = other.as_any().downcast_ref::<CountAccumulator>() {
             for (count, slot) in other.0.iter().zip(slots) {
-                *slot_of(&mut self.0, *slot) += count;
+                *slot_mut(&mut self.0, *slot) += count;
             }
         }
     }
@@ -126,17 +138,17 @@ impl Accumulate for Counts {
 /// Numbers that support InfluxDB's addition.
 trait Addable: ArrowPrimitiveType {
     /// True if the sum does not depend on the order of the values.
-    const IS_EXACT: bool = true;
+    const IS_ORDER_INDEPENDENT: bool = true;
     fn add(a: Self::Native, b: Self::Native) -> Self::Native;
-    fn float(value: Self::Native) -> f64;
+    fn to_f64(value: Self::Native) -> f64;
 }
 
 impl Addable for Float64Type {
-    const IS_EXACT: bool = false;
+    const IS_ORDER_INDEPENDENT: bool = false;
     fn add(a: f64, b: f64) -> f64 {
         a + b
     }
-    fn float(value: f64) -> f64 {
+    fn to_f64(value: f64) -> f64 {
         value
     }
 }
@@ -145,7 +157,7 @@ impl Addable for Int64Type {
     fn add(a: i64, b: i64) -> i64 {
         a.wrapping_add(b)
     }
-    fn float(value: i64) -> f64 {
+    fn to_f64(value: i64) -> f64 {
         value as f64
     }
 }
@@ -154,30 +166,30 @@ impl Addable for UInt64Type {
     fn add(a: u64, b: u64) -> u64 {
         a.wrapping_add(b)
     }
-    fn float(value: u64) -> f64 {
+    fn to_f64(value: u64) -> f64 {
         value as f64
     }
 }
 
 /// Accumulates `sum`, as the sum and the number of values for each slot.
-struct Sums<T: Addable>(Vec<(T::Native, i64)>);
+struct SumAccumulator<T: Addable>(Vec<(T::Native, i64)>);
 
-impl<T: Addable> Default for Sums<T> {
+impl<T: Addable> Default for SumAccumulator<T> {
     fn default() -> Self {
         Self(Vec::new())
     }
 }
 
-impl<T: Addable> Sums<T> {
+impl<T: Addable> SumAccumulator<T> {
     fn add(&mut self, slot: usize, sum: T::Native, count: i64) {
         if self.0.len() <= slot {
             self.0.resize(slot + 1, (T::Native::default(), 0));
         }
-        let held = &mut self.0[slot];
-        *held = (T::add(held.0, sum), held.1 + count);
+        let state = &mut self.0[slot];
+        *state = (T::add(state.0, sum), state.1 + count);
     }
 
-    fn take(&mut self, slot: usize, values: &ArrayRef, range: Range<usize>) {
+    fn add_range(&mut self, slot: usize, values: &ArrayRef, range: Range<usize>) {
         let Some(array) = values.as_any().downcast_ref::<PrimitiveArray<T>>() else {
             return;
         };
@@ -200,7 +212,7 @@ impl<T: Addable> Sums<T> {
         }
     }
 
-    fn take_all(&mut self, other: &Sums<T>, slots: &[usize]) {
+    fn merge_from(&mut self, other: &SumAccumulator<T>, slots: &[usize]) {
         for ((sum, count), slot) in other.0.iter().zip(slots) {
             if *count > 0 {
                 self.add(*slot, *sum, *count);
@@ -208,29 +220,29 @@ impl<T: Addable> Sums<T> {
         }
     }
 
-    fn of(&self, slot: usize) -> Option<(T::Native, i64)> {
+    fn get(&self, slot: usize) -> Option<(T::Native, i64)> {
         self.0.get(slot).copied().filter(|(_, count)| *count > 0)
     }
 }
 
-impl<T: Addable> Accumulate for Sums<T> {
+impl<T: Addable> Accumulator for SumAccumulator<T> {
     fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
-        self.take(slot, values, range);
+        self.add_range(slot, values, range);
     }
 
-    fn merge(&mut self, other: &dyn Accumulate, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<Sums<T>>() {
-            self.take_all(other, slots);
+    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
+        if let Some(other) = other.as_any().downcast_ref::<SumAccumulator<T>>() {
+            self.merge_from(other, slots);
         }
     }
 
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
-        let sums = order.iter().map(|slot| self.of(*slot).map(|(sum, _)| sum));
+        let sums = order.iter().map(|slot| self.get(*slot).map(|(sum, _)| sum));
         vec![Arc::new(PrimitiveArray::<T>::from_iter(sums))]
     }
 
-    fn is_exact(&self) -> bool {
-        T::IS_EXACT
+    fn is_order_independent(&self) -> bool {
+        T::IS_ORDER_INDEPENDENT
     }
 
     fn as_any(&self) -> &dyn std::any::Any {
@@ -239,29 +251,29 @@ impl<T: Addable> Accumulate for Sums<T> {
 }
 
 /// Accumulates `mean`. Integers are summed as integers, then divided as floats.
-struct Means<T: Addable>(Sums<T>);
+struct MeanAccumulator<T: Addable>(SumAccumulator<T>);
 
-impl<T: Addable> Accumulate for Means<T> {
+impl<T: Addable> Accumulator for MeanAccumulator<T> {
     fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
-        self.0.take(slot, values, range);
+        self.0.add_range(slot, values, range);
     }
 
-    fn merge(&mut self, other: &dyn Accumulate, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<Means<T>>() {
-            self.0.take_all(&other.0, slots);
+    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
+        if let Some(other) = other.as_any().downcast_ref::<MeanAccumulator<T>>() {
+            self.0.merge_from(&other.0, slots);
         }
     }
 
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
         let mean = |slot: &usize| {
-            let (sum, count) = self.0.of(*slot)?;
-            Some(T::float(sum) / count as f64)
+            let (sum, count) = self.0.get(*slot)?;
+            Some(T::to_f64(sum) / count as f64)
         };
         vec![Arc::new(order.iter().map(mean).collect::<Float64Array>())]
     }
 
-    fn is_exact(&self) -> bool {
-        T::IS_EXACT
+    fn is_order_independent(&self) -> bool {
+        T::IS_ORDER_INDEPENDENT
     }
 
     fn as_any(&self) -> &dyn std::any::Any {
@@ -271,7 +283,7 @@ impl<T: Addable> Accumulate for Means<T> {
 
 /// The preference of a selector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Choose {
+enum SelectorKind {
     Min,
     Max,
     First,
@@ -279,20 +291,24 @@ enum Choose {
 }
 
 /// Value types that selectors support.
-trait Pick: Send + 'static {
+trait SelectorType: Send + 'static {
     type Array: Array + 'static;
     type Value: PartialOrd + Clone + Send + 'static;
     fn value(array: &Self::Array, row: usize) -> Self::Value;
     fn array(values: Vec<Option<Self::Value>>) -> ArrayRef;
     /// The first row with the smallest or the largest value, if it can be found faster than row by row.
-    fn extreme(_array: &Self::Array, _range: Range<usize>, _choose: Choose) -> Option<usize> {
+    fn extreme(
+        _array: &Self::Array,
+        _range: Range<usize>,
+        _selector: SelectorKind,
+    ) -> Option<usize> {
         None
     }
 }
 
-struct PrimitivePick<T>(std::marker::PhantomData<fn() -> T>);
+struct PrimitiveSelector<T>(std::marker::PhantomData<fn() -> T>);
 
-impl<T: ArrowPrimitiveType> Pick for PrimitivePick<T>
+impl<T: ArrowPrimitiveType> SelectorType for PrimitiveSelector<T>
 where
     T::Native: PartialOrd,
 {
@@ -304,22 +320,26 @@ where
     fn array(values: Vec<Option<T::Native>>) -> ArrayRef {
         Arc::new(PrimitiveArray::<T>::from_iter(values))
     }
-    fn extreme(array: &PrimitiveArray<T>, range: Range<usize>, choose: Choose) -> Option<usize> {
+    fn extreme(
+        array: &PrimitiveArray<T>,
+        range: Range<usize>,
+        selector: SelectorKind,
+    ) -> Option<usize> {
         if array.null_count() > 0 {
             return None;
         }
         let values = &array.values()[range.clone()];
-        let at = match choose {
-            Choose::Min => position_of_extreme(values, |a, b| a < b),
+        let offset = match selector {
+            SelectorKind::Min => position_of_extreme(values, |a, b| a < b),
             _ => position_of_extreme(values, |a, b| a > b),
         };
-        Some(range.start + at?)
+        Some(range.start + offset?)
     }
 }
 
-struct BooleanPick;
+struct BooleanSelector;
 
-impl Pick for BooleanPick {
+impl SelectorType for BooleanSelector {
     type Array = BooleanArray;
     type Value = bool;
     fn value(array: &BooleanArray, row: usize) -> bool {
@@ -330,9 +350,9 @@ impl Pick for BooleanPick {
     }
 }
 
-struct StringPick;
+struct StringSelector;
 
-impl Pick for StringPick {
+impl SelectorType for StringSelector {
     type Array = StringArray;
     type Value = String;
     fn value(array: &StringArray, row: usize) -> String {
@@ -344,37 +364,47 @@ impl Pick for StringPick {
 }
 
 /// Accumulates `min`, `max`, `first` and `last`, as the selected point of each slot.
-struct Picks<P: Pick> {
-    choose: Choose,
+struct SelectorAccumulator<P: SelectorType> {
+    selector: SelectorKind,
     points: Vec<Option<(i64, P::Value)>>,
 }
 
-impl<P: Pick> Picks<P> {
-    fn new(choose: Choose) -> Self {
+impl<P: SelectorType> SelectorAccumulator<P> {
+    fn new(selector: SelectorKind) -> Self {
         Self {
-            choose,
+            selector,
             points: Vec::new(),
         }
     }
 
     /// Returns true if `new` is preferred over `current`: the earlier of equal extremes, or the larger of two values at
     /// the same time.
-    fn prefers(&self, new: (i64, &P::Value), held: (i64, &P::Value)) -> bool {
-        let ((time, value), (held_time, held_value)) = (new, held);
-        match self.choose {
-            Choose::Min => value < held_value || (value == held_value && time < held_time),
-            Choose::Max => value > held_value || (value == held_value && time < held_time),
-            Choose::First => time < held_time || (time == held_time && value > held_value),
-            Choose::Last => time > held_time || (time == held_time && value > held_value),
+    fn prefers(&self, new: (i64, &P::Value), current: (i64, &P::Value)) -> bool {
+        let ((time, value), (current_time, current_value)) = (new, current);
+        match self.selector {
+            SelectorKind::Min => {
+                value < current_value || (value == current_value && time < current_time)
+            }
+            SelectorKind::Max => {
+                value > current_value || (value == current_value && time < current_time)
+            }
+            SelectorKind::First => {
+                time < current_time || (time == current_time && value > current_value)
+            }
+            SelectorKind::Last => {
+                time > current_time || (time == current_time && value > current_value)
+            }
         }
     }
 
     fn offer(&mut self, slot: usize, time: i64, value: P::Value) {
-        let better = match self.points.get(slot) {
-            Some(Some((held_time, held))) => self.prefers((time, &value), (*held_time, held)),
+        let is_better = match self.points.get(slot) {
+            Some(Some((current_time, current))) => {
+                self.prefers((time, &value), (*current_time, current))
+            }
             _ => true,
         };
-        if better {
+        if is_better {
             if self.points.len() <= slot {
                 self.points.resize(slot + 1, None);
             }
@@ -383,22 +413,22 @@ impl<P: Pick> Picks<P> {
     }
 
     /// The preferred row of a slice with ascending times.
-    fn pick(&self, array: &P::Array, range: Range<usize>) -> Option<usize> {
+    fn best_row(&self, array: &P::Array, range: Range<usize>) -> Option<usize> {
         let mut valid = range.clone().filter(|row| array.is_valid(*row));
-        match self.choose {
-            Choose::First => valid.next(),
-            Choose::Last => valid.next_back(),
-            _ if let Some(row) = P::extreme(array, range, self.choose) => Some(row),
-            Choose::Min | Choose::Max => {
+        match self.selector {
+            SelectorKind::First => valid.next(),
+            SelectorKind::Last => valid.next_back(),
+            _ if let Some(row) = P::extreme(array, range, self.selector) => Some(row),
+            SelectorKind::Min | SelectorKind::Max => {
                 let mut best = valid.next()?;
                 let mut value = P::value(array, best);
                 for row in valid {
                     let other = P::value(array, row);
-                    let better = match self.choose {
-                        Choose::Min => other < value,
+                    let is_better = match self.selector {
+                        SelectorKind::Min => other < value,
                         _ => other > value,
                     };
-                    if better {
+                    if is_better {
                         (best, value) = (row, other);
                     }
                 }
@@ -408,18 +438,18 @@ impl<P: Pick> Picks<P> {
     }
 }
 
-impl<P: Pick> Accumulate for Picks<P> {
+impl<P: SelectorType> Accumulator for SelectorAccumulator<P> {
     fn update(&mut self, slot: usize, values: &ArrayRef, times: &[i64], range: Range<usize>) {
         let Some(array) = values.as_any().downcast_ref::<P::Array>() else {
             return;
         };
-        if let Some(row) = self.pick(array, range) {
+        if let Some(row) = self.best_row(array, range) {
             self.offer(slot, times[row], P::value(array, row));
         }
     }
 
-    fn merge(&mut self, other: &dyn Accumulate, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<Picks<P>>() {
+    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
+        if let Some(other) = other.as_any().downcast_ref::<SelectorAccumulator<P>>() {
             for (point, slot) in other.points.iter().zip(slots) {
                 if let Some((time, value)) = point {
                     self.offer(*slot, *time, value.clone());

@@ -9,17 +9,17 @@ use arrow_schema::{Field, Schema};
 use parking_lot::Mutex;
 use storage::{Rows, SeriesId, long_work};
 
-use super::accumulate::{Accumulate, Again, accumulator, counts_of};
-use super::counts::{self, Counted};
-use super::ends;
-use super::groups::{Groups, NO_GROUP};
+use super::accumulate::{Accumulator, AccumulatorFactory, accumulator, from_counts};
+use super::counts::{self, KnownCounts};
+use super::first_last;
+use super::groups::{NO_GROUP, SeriesGroups};
 use super::rows::check_memory;
-use super::slots::Slots;
-use super::units::{ScanUnit, ScanUnits, for_each, has_any};
+use super::slots::SlotTable;
+use super::units::{ScanUnit, ScanUnits, has_any_value, map_units};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::field::field_array;
-use crate::scan::{Aggregate, Scan, Window};
+use crate::scan::{AggregateCall, BucketInterval, Scan};
 
 /// The approximate size of one call's state in a slot, in bytes.
 const SLOT_BYTES: usize = 40;
@@ -29,24 +29,24 @@ const ROW_BYTES: u64 = 12;
 const VALUE_BYTES: u64 = 8;
 
 /// The aggregates of some of the rows.
-struct Partial {
-    slots: Slots,
-    calls: Vec<Box<dyn Accumulate>>,
+struct PartialAggregate {
+    slots: SlotTable,
+    accumulators: Vec<Box<dyn Accumulator>>,
     /// The index of each call's field in the layout.
     fields: Arc<[Option<usize>]>,
 }
 
 /// Creates an empty partial aggregate.
-type Make<'a> = &'a (dyn Fn() -> Partial + Sync);
+type PartialFactory<'a> = &'a (dyn Fn() -> PartialAggregate + Sync);
 
 /// The state shared by all units.
-struct Plan<'a> {
+struct AggregatePlan<'a> {
     scan: &'a Scan,
-    window: Option<Window>,
-    calls: &'a [Aggregate],
+    window: Option<BucketInterval>,
+    calls: &'a [AggregateCall],
     /// The index of each call's field in the layout.
     fields: Arc<[Option<usize>]>,
-    groups: Groups,
+    groups: SeriesGroups,
     rows: u64,
     bounds: (i64, i64),
     /// True if rows need not be read when their number is known.
@@ -59,36 +59,40 @@ struct Plan<'a> {
 /// When a file is corrupt, or a limit of the query is reached.
 pub fn aggregate(
     scan: &Scan,
-    window: Option<Window>,
-    calls: &[Aggregate],
+    window: Option<BucketInterval>,
+    calls: &[AggregateCall],
     units: &ScanUnits,
     context: &QueryContext,
 ) -> Result<Option<RecordBatch>, QueryError> {
-    let place = |call: &Aggregate| units.layout.field(&call.field.name, call.field.field_type);
-    let plan = Plan {
+    let field_index = |call: &AggregateCall| {
+        units
+            .layout
+            .field_index(&call.field.name, call.field.field_type)
+    };
+    let plan = AggregatePlan {
         scan,
         window,
         calls,
-        fields: calls.iter().map(place).collect(),
-        groups: Groups::new(&units.view, &scan.dimensions),
+        fields: calls.iter().map(field_index).collect(),
+        groups: SeriesGroups::new(&units.view, &scan.dimensions),
         rows: units.rows,
-        bounds: bounds_of(units),
-        only_counts: counts::are_all(&scan.output) && !units.has_filter(),
+        bounds: time_bounds(units),
+        only_counts: counts::is_count_only(&scan.output) && !units.has_filter(),
     };
     if let Some(end) = units.end() {
-        let mut total = plan.empty();
-        for rows in ends::read(units, end, context)? {
-            plan.collect(&mut total, &rows, rows.by_series(), units, context)?;
+        let mut total = plan.empty_partial();
+        for rows in first_last::read(units, end, context)? {
+            plan.aggregate_rows(&mut total, &rows, rows.by_series(), units, context)?;
         }
         return plan.finish(total, Vec::new());
     }
-    let mut total = plan.pass(&|| plan.empty(), units, context)?;
-    let times = plan.times(&mut total, units, context)?;
+    let mut total = plan.run_pass(&|| plan.empty_partial(), units, context)?;
+    let times = plan.find_result_times(&mut total, units, context)?;
     plan.finish(total, times)
 }
 
 /// The time range that covers all rows.
-fn bounds_of(units: &ScanUnits) -> (i64, i64) {
+fn time_bounds(units: &ScanUnits) -> (i64, i64) {
     let view = &units.view;
     let files = view.files.iter().map(|file| (file.min_time, file.max_time));
     let runs = view.runs.iter().map(|run| (run.min_time, run.max_time));
@@ -104,47 +108,54 @@ fn bounds_of(units: &ScanUnits) -> (i64, i64) {
     }
 }
 
-impl Plan<'_> {
-    fn empty(&self) -> Partial {
-        Partial {
-            slots: Slots::new(
+impl AggregatePlan<'_> {
+    fn empty_partial(&self) -> PartialAggregate {
+        PartialAggregate {
+            slots: SlotTable::new(
                 self.groups.values.len(),
                 self.window,
                 self.rows,
                 self.bounds,
                 self.scan.time.min,
             ),
-            calls: self.calls.iter().map(accumulator).collect(),
+            accumulators: self.calls.iter().map(accumulator).collect(),
             fields: self.fields.clone(),
         }
     }
 
     /// Aggregates all units.
-    fn pass(
+    fn run_pass(
         &self,
-        make: Make<'_>,
+        new_partial: PartialFactory<'_>,
         units: &ScanUnits,
         context: &QueryContext,
-    ) -> Result<Partial, QueryError> {
-        let mut total = make();
+    ) -> Result<PartialAggregate, QueryError> {
+        let mut total = new_partial();
         if units.threads == 1 {
             for unit in &units.list {
                 context.check()?;
-                self.unit(&mut total, unit, units, context)?;
+                self.aggregate_unit(&mut total, unit, units, context)?;
                 check_memory(total.bytes(), context)?;
             }
             return Ok(total);
         }
-        if total.calls.iter().all(|call| call.is_exact()) {
-            return self.pass_in_any_order(total, make, units, context);
+        if total
+            .accumulators
+            .iter()
+            .all(|call| call.is_order_independent())
+        {
+            return self.run_unordered_pass(total, new_partial, units, context);
         }
-        let held = AtomicUsize::new(0);
-        let partials = for_each(&units.list, units.threads, context, |unit| {
-            let mut partial = make();
-            self.unit(&mut partial, unit, units, context)?;
+        let used_bytes = AtomicUsize::new(0);
+        let partials = map_units(&units.list, units.threads, context, |unit| {
+            let mut partial = new_partial();
+            self.aggregate_unit(&mut partial, unit, units, context)?;
             partial.slots.close();
             let bytes = partial.bytes();
-            check_memory(held.fetch_add(bytes, Ordering::Relaxed) + bytes, context)?;
+            check_memory(
+                used_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes,
+                context,
+            )?;
             Ok(partial)
         })?;
         for partial in partials {
@@ -156,27 +167,29 @@ impl Plan<'_> {
     }
 
     /// Each thread aggregates all of its units into one partial.
-    fn pass_in_any_order(
+    fn run_unordered_pass(
         &self,
-        total: Partial,
-        make: Make<'_>,
+        total: PartialAggregate,
+        new_partial: PartialFactory<'_>,
         units: &ScanUnits,
         context: &QueryContext,
-    ) -> Result<Partial, QueryError> {
-        let free = Mutex::new(vec![total]);
-        let (held, part) = (context.memory_bytes_max, units.threads.max(1));
-        for_each(&units.list, units.threads, context, |unit| {
-            let taken = free.lock().pop();
-            let mut partial = taken.unwrap_or_else(make);
-            self.unit(&mut partial, unit, units, context)?;
-            if partial.bytes() > held / part {
-                return Err(QueryError::Memory { limit_bytes: held });
+    ) -> Result<PartialAggregate, QueryError> {
+        let idle_partials = Mutex::new(vec![total]);
+        let (memory_limit, threads) = (context.memory_bytes_max, units.threads.max(1));
+        map_units(&units.list, units.threads, context, |unit| {
+            let idle = idle_partials.lock().pop();
+            let mut partial = idle.unwrap_or_else(new_partial);
+            self.aggregate_unit(&mut partial, unit, units, context)?;
+            if partial.bytes() > memory_limit / threads {
+                return Err(QueryError::MemoryLimit {
+                    limit_bytes: memory_limit,
+                });
             }
-            free.lock().push(partial);
+            idle_partials.lock().push(partial);
             Ok(())
         })?;
-        let mut partials = free.into_inner().into_iter();
-        let mut total = partials.next().unwrap_or_else(make);
+        let mut partials = idle_partials.into_inner().into_iter();
+        let mut total = partials.next().unwrap_or_else(new_partial);
         for partial in partials {
             self.merge(&mut total, &partial);
         }
@@ -184,43 +197,51 @@ impl Plan<'_> {
     }
 
     /// Runs a second pass for the calls that can find the times of their results only after the values are known.
-    fn times(
+    fn find_result_times(
         &self,
-        total: &mut Partial,
+        total: &mut PartialAggregate,
         units: &ScanUnits,
         context: &QueryContext,
-    ) -> Result<Vec<Option<Box<dyn Accumulate>>>, QueryError> {
-        let wanted = self.calls.iter().zip(&mut total.calls);
-        let again = |(call, collected): (&Aggregate, &mut Box<dyn Accumulate>)| match call.with_time
-        {
-            true => collected.again(self.scan.descending),
-            false => None,
-        };
-        let again: Vec<Option<Again>> = wanted.map(again).collect();
-        let places = again.iter().zip(self.fields.iter());
-        let fields: Arc<[_]> = places
-            .filter_map(|(again, place)| again.as_ref().map(|_| *place))
+    ) -> Result<Vec<Option<Box<dyn Accumulator>>>, QueryError> {
+        let calls = self.calls.iter().zip(&mut total.accumulators);
+        let second_pass =
+            |(call, accumulator): (&AggregateCall, &mut Box<dyn Accumulator>)| match call.with_time
+            {
+                true => accumulator.second_pass(self.scan.descending),
+                false => None,
+            };
+        let factories: Vec<Option<AccumulatorFactory>> = calls.map(second_pass).collect();
+        let factory_fields = factories.iter().zip(self.fields.iter());
+        let fields: Arc<[_]> = factory_fields
+            .filter_map(|(factory, field_index)| factory.as_ref().map(|_| *field_index))
             .collect();
         if fields.is_empty() {
-            return Ok(again.iter().map(|_| None).collect());
+            return Ok(factories.iter().map(|_| None).collect());
         }
-        let make = || Partial {
+        let new_partial = || PartialAggregate {
             slots: total.slots.clone(),
-            calls: again.iter().flatten().map(|again| again()).collect(),
+            accumulators: factories
+                .iter()
+                .flatten()
+                .map(|factory| factory())
+                .collect(),
             fields: fields.clone(),
         };
-        let mut found = self.pass(&make, units, context)?.calls.into_iter();
-        let times = again.iter().map(|again| match again {
-            Some(_) => found.next(),
+        let mut accumulators = self
+            .run_pass(&new_partial, units, context)?
+            .accumulators
+            .into_iter();
+        let times = factories.iter().map(|factory| match factory {
+            Some(_) => accumulators.next(),
             None => None,
         });
         Ok(times.collect())
     }
 
     /// Aggregates a unit, in place if possible.
-    fn unit(
+    fn aggregate_unit(
         &self,
-        partial: &mut Partial,
+        partial: &mut PartialAggregate,
         unit: &ScanUnit,
         units: &ScanUnits,
         context: &QueryContext,
@@ -228,66 +249,72 @@ impl Plan<'_> {
         if let Some(unit) = units.in_place(unit) {
             let bytes = ROW_BYTES + VALUE_BYTES * units.layout.column_ids().len() as u64;
             context.scan_budget.add(unit.rows, unit.rows * bytes);
-            return self.collect(partial, &unit.run.rows, unit.by_series(), units, context);
+            return self.aggregate_rows(partial, &unit.run.rows, unit.by_series(), units, context);
         }
         if self.only_counts
             && let ScanUnit::File(file) = unit
-            && let Some(counted) = counts::of_file(units, file, &partial.fields)?
+            && let Some(known_counts) = counts::count_file_part(units, file, &partial.fields)?
         {
-            self.count(partial, &counted);
-            return match counted.rest {
-                Some(rest) => self.read(partial, &ScanUnit::File(rest), units, context),
+            self.add_known_counts(partial, &known_counts);
+            return match known_counts.uncounted {
+                Some(rest) => {
+                    self.read_and_aggregate(partial, &ScanUnit::File(rest), units, context)
+                }
                 None => Ok(()),
             };
         }
-        self.read(partial, unit, units, context)
+        self.read_and_aggregate(partial, unit, units, context)
     }
 
-    fn read(
+    fn read_and_aggregate(
         &self,
-        partial: &mut Partial,
+        partial: &mut PartialAggregate,
         unit: &ScanUnit,
         units: &ScanUnits,
         context: &QueryContext,
     ) -> Result<(), QueryError> {
         for rows in units.read(unit, &context.scan_budget)? {
-            self.collect(partial, &rows, rows.by_series(), units, context)?;
+            self.aggregate_rows(partial, &rows, rows.by_series(), units, context)?;
         }
         Ok(())
     }
 
     /// Counts rows whose number is known without reading them.
-    fn count(&self, partial: &mut Partial, counted: &Counted) {
+    fn add_known_counts(&self, partial: &mut PartialAggregate, known_counts: &KnownCounts) {
         let start = self.scan.time.min;
         let (mut slots, mut rows) = (Vec::new(), Vec::new());
-        for (series, count) in &counted.series {
-            let group = self.groups.of(*series);
+        for (series, count) in &known_counts.series {
+            let group = self.groups.get(*series);
             if group != NO_GROUP {
                 slots.push(partial.slots.slot(group, start));
                 rows.push(*count as i64);
             }
         }
-        for (call, holds) in partial.calls.iter_mut().zip(&counted.holds) {
-            if *holds {
-                call.merge(counts_of(rows.clone()).as_ref(), &slots);
+        for (call, has_values) in partial
+            .accumulators
+            .iter_mut()
+            .zip(&known_counts.has_values)
+        {
+            if *has_values {
+                call.merge(from_counts(rows.clone()).as_ref(), &slots);
             }
         }
     }
 
-    fn collect(
+    fn aggregate_rows(
         &self,
-        partial: &mut Partial,
+        partial: &mut PartialAggregate,
         rows: &Rows,
-        stretches: impl Iterator<Item = (SeriesId, Range<usize>)>,
+        series_ranges: impl Iterator<Item = (SeriesId, Range<usize>)>,
         units: &ScanUnits,
         context: &QueryContext,
     ) -> Result<(), QueryError> {
-        let arrays = arrays_of(&partial.fields, rows, units)?;
-        for (series, stretch) in stretches {
-            let group = self.groups.of(series);
+        let arrays = field_arrays(&partial.fields, rows, units)?;
+        for (series, range) in series_ranges {
+            let group = self.groups.get(series);
             long_work::yield_if_due();
             if group != NO_GROUP {
-                self.stretch(partial, group, rows, stretch, &arrays);
+                self.aggregate_series(partial, group, rows, range, &arrays);
             }
         }
         check_memory(
@@ -297,83 +324,83 @@ impl Plan<'_> {
     }
 
     /// Aggregates rows of one series and splits them at the ends of buckets.
-    fn stretch(
+    fn aggregate_series(
         &self,
-        partial: &mut Partial,
+        partial: &mut PartialAggregate,
         group: u32,
         rows: &Rows,
         range: Range<usize>,
         arrays: &[ArrayRef],
     ) {
         let mut from = range.start;
-        let (mut before, mut length) = (None, 1);
+        let (mut previous_end, mut length) = (None, 1);
         while from < range.end {
-            let (start, last) = match before {
-                Some(before) => partial.slots.bucket_after(before, rows.times[from]),
+            let (start, last) = match previous_end {
+                Some(previous_end) => partial.slots.bucket_after(previous_end, rows.times[from]),
                 None => partial.slots.bucket(rows.times[from]),
             };
-            before = Some(last);
+            previous_end = Some(last);
             let rest = &rows.times[from..range.end];
             length = end_of_bucket(rest, last, length);
             let to = from + length;
             let slot = partial.slots.slot(group, start);
-            for (call, array) in partial.calls.iter_mut().zip(arrays) {
+            for (call, array) in partial.accumulators.iter_mut().zip(arrays) {
                 call.update(slot, array, &rows.times, from..to);
             }
             from = to;
         }
     }
 
-    fn merge(&self, total: &mut Partial, partial: &Partial) {
+    fn merge(&self, total: &mut PartialAggregate, partial: &PartialAggregate) {
         let keys = partial.slots.keys();
         let slots: Vec<usize> = keys
             .iter()
             .map(|(group, start)| total.slots.slot(*group, *start))
             .collect();
-        for (into, from) in total.calls.iter_mut().zip(&partial.calls) {
-            into.merge(from.as_ref(), &slots);
+        for (target, source) in total.accumulators.iter_mut().zip(&partial.accumulators) {
+            target.merge(source.as_ref(), &slots);
         }
     }
 
     /// Builds the result. `times` are the accumulators of the second pass.
     fn finish(
         &self,
-        mut total: Partial,
-        mut times: Vec<Option<Box<dyn Accumulate>>>,
+        mut total: PartialAggregate,
+        mut times: Vec<Option<Box<dyn Accumulator>>>,
     ) -> Result<Option<RecordBatch>, QueryError> {
         let keys = total.slots.keys();
         if keys.is_empty() {
             return Ok(None);
         }
-        let mut order = total.slots.in_order(self.scan.descending);
+        let mut order = total.slots.sorted_slots(self.scan.descending);
         times.resize_with(self.calls.len(), || None);
-        let mut results_of = |order: &[usize]| {
+        let mut finish_slots = |order: &[usize]| {
             let mut results: Vec<ArrayRef> = Vec::new();
-            let collected = total.calls.iter_mut().zip(&mut times);
-            for (call, (collected, times)) in self.calls.iter().zip(collected) {
-                results.extend(collected.finish(order, call.with_time));
+            let accumulators = total.accumulators.iter_mut().zip(&mut times);
+            for (call, (accumulator, times)) in self.calls.iter().zip(accumulators) {
+                results.extend(accumulator.finish(order, call.with_time));
                 if let Some(times) = times {
                     results.extend(times.finish(order, false));
                 }
             }
             results
         };
-        let mut results = results_of(&order);
+        let mut results = finish_slots(&order);
         // A bucket in which every call found only nulls is left out.
         if results.iter().all(|result| result.null_count() > 0) {
-            let kept = (0..order.len()).filter(|row| has_any(&results, *row));
-            let kept: Vec<usize> = kept.map(|row| order[row]).collect();
-            if kept.len() < order.len() {
-                order = kept;
-                results = results_of(&order);
+            let non_empty = (0..order.len()).filter(|row| has_any_value(&results, *row));
+            let non_empty: Vec<usize> = non_empty.map(|row| order[row]).collect();
+            if non_empty.len() < order.len() {
+                order = non_empty;
+                results = finish_slots(&order);
             }
         }
         if order.is_empty() {
             return Ok(None);
         }
         let mut arrays: Vec<ArrayRef> = Vec::new();
-        for at in 0..self.scan.dimensions.len() {
-            let value = |slot: &usize| self.groups.values[keys[*slot].0 as usize][at].as_str();
+        for index in 0..self.scan.dimensions.len() {
+            let value = |slot: &usize| self.groups.values[keys[*slot].0 as usize][index].as_str();
             arrays.push(Arc::new(StringArray::from_iter_values(
                 order.iter().map(value),
             )));
@@ -381,25 +408,25 @@ impl Plan<'_> {
         let times = order.iter().map(|slot| keys[*slot].1);
         arrays.push(Arc::new(Int64Array::from_iter_values(times)));
         arrays.extend(results);
-        batch_of(arrays).map(Some)
+        batch_from_arrays(arrays).map(Some)
     }
 }
 
-impl Partial {
+impl PartialAggregate {
     /// The memory of the retained values, in bytes.
     fn bytes(&self) -> usize {
-        self.calls.iter().map(|call| call.bytes()).sum()
+        self.accumulators.iter().map(|call| call.bytes()).sum()
     }
 }
 
 /// The values of some fields. Fields that the table lacks are null.
-fn arrays_of(
+fn field_arrays(
     fields: &[Option<usize>],
     rows: &Rows,
     units: &ScanUnits,
 ) -> Result<Vec<ArrayRef>, QueryError> {
-    let array = |place: &Option<usize>| match place {
-        Some(at) => field_array(&units.layout.fields[*at], rows),
+    let array = |field_index: &Option<usize>| match field_index {
+        Some(index) => field_array(&units.layout.fields[*index], rows),
         None => Ok(arrow_array::new_null_array(
             &arrow_schema::DataType::Null,
             rows.len(),
@@ -420,20 +447,20 @@ fn end_of_bucket(times: &[i64], last: i64, guess: usize) -> usize {
     if times.last().is_some_and(|time| *time <= last) {
         return times.len();
     }
-    let mut reach = 1;
-    while reach < times.len() && times[reach] <= last {
-        reach *= 2;
+    let mut upper = 1;
+    while upper < times.len() && times[upper] <= last {
+        upper *= 2;
     }
-    let from = reach / 2;
-    from + times[from..reach.min(times.len())].partition_point(|time| *time <= last)
+    let from = upper / 2;
+    from + times[from..upper.min(times.len())].partition_point(|time| *time <= last)
 }
 
 /// Builds a batch whose column names are never read.
-pub fn batch_of(arrays: Vec<ArrayRef>) -> Result<RecordBatch, QueryError> {
+pub fn batch_from_arrays(arrays: Vec<ArrayRef>) -> Result<RecordBatch, QueryError> {
     let fields: Vec<Field> = arrays
         .iter()
         .enumerate()
-        .map(|(at, array)| Field::new(format!("c{at}"), array.data_type().clone(), true))
+        .map(|(index, array)| Field::new(format!("c{index}"), array.data_type().clone(), true))
         .collect();
     RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays)
         .map_err(|error| crate::expression::column::arrow_error(&error))
@@ -444,7 +471,7 @@ mod tests {
     use super::end_of_bucket;
 
     #[test]
-    fn the_end_of_a_bucket_is_found_wherever_it_lies() {
+    fn end_of_bucket_is_correct_for_any_guess() {
         let times: Vec<i64> = (0..100).collect();
         for last in 0..120 {
             for guess in 1..120 {

@@ -1,30 +1,30 @@
 //! Computes `count` without reading rows: the footer of a file stores the number of rows of each series, and whether
 //! all of them have a value.
 
-use storage::{FilePart, Presence, SeriesId};
+use storage::{ColumnPresence, FilePart, SeriesId};
 
 use super::units::ScanUnits;
 use crate::error::QueryError;
 use crate::read::layout::FieldColumn;
-use crate::scan::{Aggregate, AggregateFunction, Output};
+use crate::scan::{AggregateCall, AggregateFunction, ScanOutput};
 
 /// The known counts of a unit.
-pub struct Counted {
+pub struct KnownCounts {
     /// The number of rows of each series.
     pub series: Vec<(SeriesId, u64)>,
     /// For each call, true if all of these rows have a value, false if none has.
-    pub holds: Vec<bool>,
+    pub has_values: Vec<bool>,
     /// The part that must be read.
-    pub rest: Option<FilePart>,
+    pub uncounted: Option<FilePart>,
 }
 
 /// Returns true if a scan asks only for the number of values.
 #[must_use]
-pub fn are_all(output: &Output) -> bool {
-    let is_count = |call: &Aggregate| call.function == AggregateFunction::Count;
+pub fn is_count_only(output: &ScanOutput) -> bool {
+    let is_count = |call: &AggregateCall| call.function == AggregateFunction::Count;
     match output {
-        Output::Aggregates { window, calls } => window.is_none() && calls.iter().all(is_count),
-        Output::Rows { .. } => false,
+        ScanOutput::Aggregates { window, calls } => window.is_none() && calls.iter().all(is_count),
+        ScanOutput::Rows { .. } => false,
     }
 }
 
@@ -33,27 +33,27 @@ pub fn are_all(output: &Output) -> bool {
 ///
 /// # Errors
 /// When the file is missing or corrupt.
-pub fn of_file(
+pub fn count_file_part(
     units: &ScanUnits,
     unit: &FilePart,
     fields: &[Option<usize>],
-) -> Result<Option<Counted>, QueryError> {
-    let mut holds = Vec::with_capacity(fields.len());
+) -> Result<Option<KnownCounts>, QueryError> {
+    let mut has_values = Vec::with_capacity(fields.len());
     for field in fields {
         let presence = match field {
-            Some(at) => presence(units, unit, &units.layout.fields[*at])?,
-            None => Presence::None,
+            Some(index) => presence(units, unit, &units.layout.fields[*index])?,
+            None => ColumnPresence::None,
         };
-        if presence == Presence::Some {
+        if presence == ColumnPresence::Some {
             return Ok(None);
         }
-        holds.push(presence == Presence::All);
+        has_values.push(presence == ColumnPresence::All);
     }
-    let (series, rest) = unit.counted(&units.view.windows);
-    Ok(Some(Counted {
+    let (series, uncounted) = unit.split_countable(&units.view.windows);
+    Ok(Some(KnownCounts {
         series,
-        holds,
-        rest,
+        has_values,
+        uncounted,
     }))
 }
 
@@ -62,14 +62,14 @@ fn presence(
     units: &ScanUnits,
     unit: &FilePart,
     field: &FieldColumn,
-) -> Result<Presence, QueryError> {
-    let mut any = Presence::None;
+) -> Result<ColumnPresence, QueryError> {
+    let mut combined = ColumnPresence::None;
     for (column, _, _) in &field.columns {
         match units.view.presence(unit, *column)? {
-            Presence::All => return Ok(Presence::All),
-            Presence::Some => any = Presence::Some,
-            Presence::None => {}
+            ColumnPresence::All => return Ok(ColumnPresence::All),
+            ColumnPresence::Some => combined = ColumnPresence::Some,
+            ColumnPresence::None => {}
         }
     }
-    Ok(any)
+    Ok(combined)
 }

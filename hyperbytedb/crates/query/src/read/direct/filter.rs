@@ -11,41 +11,41 @@ use crate::error::QueryError;
 use crate::expression::Expression;
 use crate::expression::column::Column;
 use crate::read::field::field_array;
-use crate::read::layout::{Layout, field_type};
+use crate::read::layout::{ColumnLayout, field_type};
 use crate::scan_budget::ScanBudget;
 
 /// If fewer than one in this many rows match, further columns are read for the matching rows only.
-const FEW_OF: usize = 4;
+const SPARSE_MATCH_RATIO: usize = 4;
 
 /// Terms that a row must all match.
-pub struct Filter(Vec<Term>);
+pub struct RowFilter(Vec<FilterTerm>);
 
-struct Term {
+struct FilterTerm {
     expression: Expression,
-    references: Vec<Reference>,
+    references: Vec<ColumnRef>,
 }
 
 /// A column in a term.
-enum Reference {
+enum ColumnRef {
     Tag(String),
     Field(usize),
 }
 
-impl Filter {
+impl RowFilter {
     /// # Errors
     /// [`QueryError::Invalid`] when the expression is not a condition.
-    pub fn new(condition: &Expr, layout: &Layout) -> Result<Self, QueryError> {
+    pub fn new(condition: &Expr, layout: &ColumnLayout) -> Result<Self, QueryError> {
         let mut terms = Vec::new();
-        let mut left = vec![condition];
-        while let Some(expr) = left.pop() {
+        let mut stack = vec![condition];
+        while let Some(expr) = stack.pop() {
             match expr {
-                Expr::Paren(inner) => left.push(inner),
+                Expr::Paren(inner) => stack.push(inner),
                 Expr::Binary {
                     op: BinaryOp::And,
                     lhs,
                     rhs,
-                } => left.extend([&**rhs, &**lhs]),
-                term => terms.push(Term::new(term, layout)?),
+                } => stack.extend([&**rhs, &**lhs]),
+                term => terms.push(FilterTerm::new(term, layout)?),
             }
         }
         Ok(Self(terms))
@@ -53,10 +53,10 @@ impl Filter {
 
     /// The rows that match.
     #[must_use]
-    pub fn mask(&self, rows: &Rows, view: &ReadView, layout: &Layout) -> BooleanBuffer {
+    pub fn mask(&self, rows: &Rows, view: &ReadView, layout: &ColumnLayout) -> BooleanBuffer {
         let mut masks = self.0.iter().map(|term| term.mask(rows, view, layout));
         let first = masks.next().unwrap_or(BooleanBuffer::new_set(rows.len()));
-        masks.fold(first, |all, mask| &all & &mask)
+        masks.fold(first, |combined, mask| &combined & &mask)
     }
 
     /// Reads the matching rows of a file. Each column is read when a term needs it, only for the rows that still match;
@@ -68,53 +68,60 @@ impl Filter {
         &self,
         unit: &FilePart,
         view: &ReadView,
-        layout: &Layout,
+        layout: &ColumnLayout,
         budget: &ScanBudget,
     ) -> Result<Option<Rows>, QueryError> {
-        let mut unread = layout.column_ids();
-        let is_one_for_one = view.windows.is_empty() && unit.is_within();
-        let is_all = |term: &Term| unread.iter().all(|id| term.looks_at(*id, layout));
-        if !is_one_for_one || self.0.first().is_none_or(is_all) {
+        let mut unread_columns = layout.column_ids();
+        let reads_every_row = view.windows.is_empty() && unit.is_within_time_range();
+        let uses_all_columns = |term: &FilterTerm| {
+            unread_columns
+                .iter()
+                .all(|id| term.uses_column(*id, layout))
+        };
+        if !reads_every_row || self.0.first().is_none_or(uses_all_columns) {
             return Ok(None);
         }
         let mut part = unit.clone();
         let mut rows: Option<Rows> = None;
-        let mut passed: Option<BooleanBuffer> = None;
+        let mut match_mask: Option<BooleanBuffer> = None;
         for term in self.0.iter().map(Some).chain([None]) {
-            let is_wanted = |id: &mut ColumnId| term.is_none_or(|term| term.looks_at(*id, layout));
-            let wanted: Vec<ColumnId> = unread.extract_if(.., is_wanted).collect();
-            let mut read = match rows.take() {
-                Some(rows) if wanted.is_empty() => rows,
-                before => {
-                    let read = view.read_part(&part, &wanted)?;
+            let is_needed =
+                |id: &mut ColumnId| term.is_none_or(|term| term.uses_column(*id, layout));
+            let needed_columns: Vec<ColumnId> = unread_columns.extract_if(.., is_needed).collect();
+            let mut current = match rows.take() {
+                Some(rows) if needed_columns.is_empty() => rows,
+                previous => {
+                    let new_columns = view.read_part(&part, &needed_columns)?;
                     // Further columns of rows that are counted already do not count as new rows.
-                    let new_rows = before.as_ref().map_or(read.len(), |_| 0);
-                    budget.add(new_rows as u64, read.data_bytes() as u64);
-                    match before {
-                        Some(before) if before.len() != read.len() => return Ok(None),
-                        Some(before) => with_columns(before, read),
-                        None => read,
+                    let new_rows = previous.as_ref().map_or(new_columns.len(), |_| 0);
+                    budget.add(new_rows as u64, new_columns.data_bytes() as u64);
+                    match previous {
+                        Some(previous) if previous.len() != new_columns.len() => return Ok(None),
+                        Some(previous) => with_columns(previous, new_columns),
+                        None => new_columns,
                     }
                 }
             };
             if let Some(term) = term {
-                let mask = term.mask(&read, view, layout);
-                let mask = match passed.take() {
-                    Some(passed) => &passed & &mask,
+                let mask = term.mask(&current, view, layout);
+                let mask = match match_mask.take() {
+                    Some(match_mask) => &match_mask & &mask,
                     None => mask,
                 };
-                if mask.count_set_bits() * FEW_OF < read.len() {
-                    let places = places_of(&mask);
-                    part = part.rows_at(&places, &read.times);
-                    read = read.take(&places, None);
+                if mask.count_set_bits() * SPARSE_MATCH_RATIO < current.len() {
+                    let indices = set_indices(&mask);
+                    part = part.rows_at(&indices, &current.times);
+                    current = current.take(&indices, None);
                 } else {
-                    passed = Some(mask);
+                    match_mask = Some(mask);
                 }
             }
-            rows = Some(read);
+            rows = Some(current);
         }
-        Ok(rows.map(|rows| match passed {
-            Some(mask) if mask.count_set_bits() < rows.len() => rows.take(&places_of(&mask), None),
+        Ok(rows.map(|rows| match match_mask {
+            Some(mask) if mask.count_set_bits() < rows.len() => {
+                rows.take(&set_indices(&mask), None)
+            }
             _ => rows,
         }))
     }
@@ -128,17 +135,17 @@ fn with_columns(mut rows: Rows, others: Rows) -> Rows {
 
 /// The indices of the set bits.
 #[must_use]
-pub fn places_of(mask: &BooleanBuffer) -> Vec<u32> {
+pub fn set_indices(mask: &BooleanBuffer) -> Vec<u32> {
     mask.set_indices().map(|row| row as u32).collect()
 }
 
-impl Term {
-    fn new(term: &Expr, layout: &Layout) -> Result<Self, QueryError> {
+impl FilterTerm {
+    fn new(term: &Expr, layout: &ColumnLayout) -> Result<Self, QueryError> {
         let mut references = Vec::new();
         let mut lookup = |name: &str, cast: Option<DataType>| {
             let reference = match cast? {
-                DataType::Tag => Reference::Tag(name.to_string()),
-                cast => Reference::Field(layout.field(name, field_type(cast, name).ok()?)?),
+                DataType::Tag => ColumnRef::Tag(name.to_string()),
+                cast => ColumnRef::Field(layout.field_index(name, field_type(cast, name).ok()?)?),
             };
             references.push(reference);
             Some(references.len() - 1)
@@ -150,25 +157,25 @@ impl Term {
         })
     }
 
-    fn looks_at(&self, id: ColumnId, layout: &Layout) -> bool {
+    fn uses_column(&self, id: ColumnId, layout: &ColumnLayout) -> bool {
         self.references.iter().any(|reference| match reference {
-            Reference::Field(at) => {
-                let mut columns = layout.fields[*at].columns.iter();
-                columns.any(|(own, _, _)| *own == id)
+            ColumnRef::Field(index) => {
+                let mut columns = layout.fields[*index].columns.iter();
+                columns.any(|(column_id, _, _)| *column_id == id)
             }
-            Reference::Tag(_) => false,
+            ColumnRef::Tag(_) => false,
         })
     }
 
-    fn mask(&self, rows: &Rows, view: &ReadView, layout: &Layout) -> BooleanBuffer {
-        let column_of = |reference: &Reference| match reference {
-            Reference::Field(at) => field_array(&layout.fields[*at], rows)
+    fn mask(&self, rows: &Rows, view: &ReadView, layout: &ColumnLayout) -> BooleanBuffer {
+        let read_column = |reference: &ColumnRef| match reference {
+            ColumnRef::Field(index) => field_array(&layout.fields[*index], rows)
                 .ok()
                 .and_then(|array| Column::from_array(&array).ok())
                 .unwrap_or(Column::Null(rows.len())),
-            Reference::Tag(key) => Column::String(tag_column(view, key, rows)),
+            ColumnRef::Tag(key) => Column::String(tag_column(view, key, rows)),
         };
-        let columns: Vec<Column> = self.references.iter().map(column_of).collect();
+        let columns: Vec<Column> = self.references.iter().map(read_column).collect();
         let mask = self.expression.evaluate_mask(&columns, rows.len());
         mask.values().clone()
     }
@@ -177,10 +184,10 @@ impl Term {
 /// The values of a tag, row by row; '' if a series lacks it.
 fn tag_column(view: &ReadView, key: &str, rows: &Rows) -> StringArray {
     let mut column = StringBuilder::with_capacity(rows.len(), rows.len() * 8);
-    view.table.with_series(|all| {
-        for (series, stretch) in rows.by_series() {
-            let value = all.tag(series, key);
-            for _ in stretch {
+    view.table.with_series(|series_index| {
+        for (series, range) in rows.by_series() {
+            let value = series_index.tag(series, key);
+            for _ in range {
                 column.append_value(&value);
             }
         }

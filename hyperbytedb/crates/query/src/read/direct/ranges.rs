@@ -9,24 +9,24 @@ use std::sync::Arc;
 use arrow_array::RecordBatch;
 use storage::{Engine, SeriesId, SeriesIndex};
 
-use super::groups::{Groups, NO_GROUP};
-use super::rows::rows;
+use super::groups::{NO_GROUP, SeriesGroups};
+use super::rows::read_sorted_rows;
 use super::units::ScanUnits;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::cost::RANGE_ROWS;
-use crate::scan::{Batches, Output, Scan, TimeBounds};
+use crate::scan::{Batches, Scan, ScanOutput, TimeBounds};
 
 /// The maximum number of rows in a range that is filtered by fields. The filter usually removes most of them.
 const FILTERED_RANGE_ROWS: u64 = 8 * RANGE_ROWS;
 /// Ranges that exceed the memory limit are not split below this number of rows.
 const RANGE_ROWS_MIN: u64 = 1_000;
 /// The factor by which ranges shrink if the filtered rows of one exceed the memory limit.
-const SHRINKAGE: u64 = 4;
+const SHRINK_FACTOR: u64 = 4;
 /// The approximate number of rows in the first range if the rows of each group are limited.
-const FIRST_ROWS: u64 = 50_000;
+const FIRST_RANGE_ROWS: u64 = 50_000;
 /// The factor by which each next range of a limited scan may grow.
-const GROWTH: u64 = 4;
+const GROWTH_FACTOR: u64 = 4;
 
 struct BatchRange {
     groups: Range<usize>,
@@ -44,31 +44,31 @@ struct RangeReader {
     /// The series of each group, sorted.
     members: Vec<Vec<SeriesId>>,
     /// The remaining ranges in reverse order.
-    todo: Vec<BatchRange>,
+    pending: Vec<BatchRange>,
     /// The batches of the current range.
-    open: Batches,
+    batches: Batches,
     /// The group that is read in time slices, and the number of rows that remain until its limit.
-    limited: Option<(usize, u64)>,
+    limited_group: Option<(usize, u64)>,
 }
 
 /// Reads the points of a scan in ranges. `all_units` are the units of the whole scan.
-pub fn ranges(
+pub fn read_in_ranges(
     engine: Arc<Engine>,
     scan: &Scan,
-    whole: &ScanUnits,
+    all_units: &ScanUnits,
     threads: usize,
     context: &QueryContext,
 ) -> Batches {
     let members = match scan.dimensions.as_slice() {
         [] => vec![Vec::new()],
-        dimensions => members_of(&Groups::new(&whole.view, dimensions), whole),
+        dimensions => group_members(&SeriesGroups::new(&all_units.view, dimensions), all_units),
     };
     let rows_max = match &scan.output {
-        Output::Rows { limit: Some(_), .. } => FIRST_ROWS,
-        _ if whole.has_filter() => FILTERED_RANGE_ROWS,
+        ScanOutput::Rows { limit: Some(_), .. } => FIRST_RANGE_ROWS,
+        _ if all_units.has_filter() => FILTERED_RANGE_ROWS,
         _ => RANGE_ROWS,
     };
-    let all = BatchRange {
+    let full_range = BatchRange {
         groups: 0..members.len(),
         time: scan.time,
         rows_max,
@@ -79,17 +79,17 @@ pub fn ranges(
         threads,
         context: context.clone(),
         members,
-        todo: vec![all],
-        open: Box::new(std::iter::empty()),
-        limited: None,
+        pending: vec![full_range],
+        batches: Box::new(std::iter::empty()),
+        limited_group: None,
     })
 }
 
-fn members_of(groups: &Groups, whole: &ScanUnits) -> Vec<Vec<SeriesId>> {
+fn group_members(groups: &SeriesGroups, all_units: &ScanUnits) -> Vec<Vec<SeriesId>> {
     let mut members = vec![Vec::new(); groups.values.len()];
-    let numbered = whole.view.table.with_series(SeriesIndex::ids_given);
-    for series in 0..numbered as SeriesId {
-        let group = groups.of(series);
+    let id_count = all_units.view.table.with_series(SeriesIndex::issued_ids);
+    for series in 0..id_count as SeriesId {
+        let group = groups.get(series);
         if group != NO_GROUP {
             members[group as usize].push(series);
         }
@@ -102,15 +102,15 @@ impl Iterator for RangeReader {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(batch) = self.open.next() {
-                if let (Ok(batch), Some((_, left))) = (&batch, &mut self.limited) {
-                    *left = left.saturating_sub(batch.num_rows() as u64);
+            if let Some(batch) = self.batches.next() {
+                if let (Ok(batch), Some((_, remaining))) = (&batch, &mut self.limited_group) {
+                    *remaining = remaining.saturating_sub(batch.num_rows() as u64);
                 }
                 return Some(batch);
             }
-            let range = self.todo.pop()?;
-            if let Err(error) = self.begin(range) {
-                self.todo.clear();
+            let range = self.pending.pop()?;
+            if let Err(error) = self.open_range(range) {
+                self.pending.clear();
                 return Some(Err(error));
             }
         }
@@ -119,9 +119,9 @@ impl Iterator for RangeReader {
 
 impl RangeReader {
     /// Opens a range, or splits it and schedules the parts.
-    fn begin(&mut self, range: BatchRange) -> Result<(), QueryError> {
+    fn open_range(&mut self, range: BatchRange) -> Result<(), QueryError> {
         self.context.check()?;
-        let Some(limit) = self.limit_of(&range) else {
+        let Some(limit) = self.remaining_limit(&range) else {
             return Ok(());
         };
         let scan = Scan {
@@ -133,32 +133,32 @@ impl RangeReader {
             false => Some(self.members[range.groups.clone()].concat()),
         };
         let (threads, context) = (self.threads, &self.context);
-        let open = ScanUnits::open(&self.engine, &scan, members, threads, &context.scan_budget);
-        let Some(units) = open? else {
+        let opened = ScanUnits::open(&self.engine, &scan, members, threads, &context.scan_budget);
+        let Some(units) = opened? else {
             return Ok(());
         };
         // Pages of a file are selected as a whole, so a time slice may have far fewer rows than its units.
-        let rows_about = units.rows.min(units.view.rows_about());
-        if rows_about > range.rows_max {
-            let cut = self.cut(&range, &units, rows_about);
-            if cut.len() > 1 {
-                self.todo.extend(cut.into_iter().rev());
+        let estimated_rows = units.rows.min(units.view.estimated_rows());
+        if estimated_rows > range.rows_max {
+            let parts = self.split(&range, &units, estimated_rows);
+            if parts.len() > 1 {
+                self.pending.extend(parts.into_iter().rev());
                 return Ok(());
             }
         }
-        if let Output::Rows { fields, tags, .. } = &scan.output {
-            match rows(&scan, fields, tags, limit, &units, &self.context) {
-                Ok(batches) => self.open = batches,
-                Err(error @ QueryError::Memory { .. }) => {
+        if let ScanOutput::Rows { fields, tags, .. } = &scan.output {
+            match read_sorted_rows(&scan, fields, tags, limit, &units, &self.context) {
+                Ok(batches) => self.batches = batches,
+                Err(error @ QueryError::MemoryLimit { .. }) => {
                     let smaller = BatchRange {
-                        rows_max: rows_about / SHRINKAGE,
+                        rows_max: estimated_rows / SHRINK_FACTOR,
                         ..range
                     };
-                    let cut = self.cut(&smaller, &units, rows_about);
-                    if smaller.rows_max < RANGE_ROWS_MIN || cut.len() < 2 {
+                    let parts = self.split(&smaller, &units, estimated_rows);
+                    if smaller.rows_max < RANGE_ROWS_MIN || parts.len() < 2 {
                         return Err(error);
                     }
-                    self.todo.extend(cut.into_iter().rev());
+                    self.pending.extend(parts.into_iter().rev());
                 }
                 Err(error) => return Err(error),
             }
@@ -168,8 +168,8 @@ impl RangeReader {
 
     /// The row limit for the groups of a range; `None` if its group has reached the limit.
     #[allow(clippy::option_option)]
-    fn limit_of(&mut self, range: &BatchRange) -> Option<Option<u64>> {
-        let Output::Rows {
+    fn remaining_limit(&mut self, range: &BatchRange) -> Option<Option<u64>> {
+        let ScanOutput::Rows {
             limit: Some(limit), ..
         } = self.scan.output
         else {
@@ -178,18 +178,18 @@ impl RangeReader {
         if range.groups.len() != 1 {
             return Some(Some(limit));
         }
-        match self.limited {
+        match self.limited_group {
             Some((group, 0)) if group == range.groups.start => None,
-            Some((group, left)) if group == range.groups.start => Some(Some(left)),
+            Some((group, remaining)) if group == range.groups.start => Some(Some(remaining)),
             _ => {
-                self.limited = Some((range.groups.start, limit));
+                self.limited_group = Some((range.groups.start, limit));
                 Some(Some(limit))
             }
         }
     }
 
     /// Splits a range that is too large, in reading order.
-    fn cut(&self, range: &BatchRange, units: &ScanUnits, rows: u64) -> Vec<BatchRange> {
+    fn split(&self, range: &BatchRange, units: &ScanUnits, rows: u64) -> Vec<BatchRange> {
         let count = rows / range.rows_max + 1;
         let groups = range.groups.len();
         if groups > 1 {
@@ -202,28 +202,28 @@ impl RangeReader {
                 })
                 .collect();
         }
-        let mut slices = units.view.cut(count);
+        let mut slices = units.view.split_time_range(count);
         if self.scan.descending {
             slices.reverse();
         }
-        let of = |(min, max): (i64, i64), rows_max| BatchRange {
+        let new_range = |(min, max): (i64, i64), rows_max| BatchRange {
             groups: range.groups.clone(),
             time: TimeBounds { min, max },
             rows_max,
         };
         match (&self.scan.output, slices.as_slice()) {
             // The first slice is usually sufficient. If it is not, the rest is split again.
-            (Output::Rows { limit: Some(_), .. }, [first, .., last]) => {
+            (ScanOutput::Rows { limit: Some(_), .. }, [first, .., last]) => {
                 let rest = match self.scan.descending {
                     true => (last.0, first.0 - 1),
                     false => (first.1 + 1, last.1),
                 };
-                let larger = range.rows_max.saturating_mul(GROWTH).min(RANGE_ROWS);
-                vec![of(*first, range.rows_max), of(rest, larger)]
+                let larger = range.rows_max.saturating_mul(GROWTH_FACTOR).min(RANGE_ROWS);
+                vec![new_range(*first, range.rows_max), new_range(rest, larger)]
             }
             _ => slices
                 .into_iter()
-                .map(|slice| of(slice, range.rows_max))
+                .map(|slice| new_range(slice, range.rows_max))
                 .collect(),
         }
     }

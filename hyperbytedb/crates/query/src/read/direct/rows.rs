@@ -12,15 +12,15 @@ use arrow_select::interleave::interleave;
 use arrow_select::take::take;
 use storage::{ReadView, Rows, SeriesId, SeriesIndex};
 
-use super::aggregates::batch_of;
-use super::best;
-use super::groups::{Groups, NO_GROUP};
-use super::units::{ScanUnits, for_each, has_any};
+use super::aggregates::batch_from_arrays;
+use super::groups::{NO_GROUP, SeriesGroups};
+use super::top_n;
+use super::units::{ScanUnits, has_any_value, map_units};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::expression::column::arrow_error;
 use crate::read::field::field_array;
-use crate::scan::{Batches, FieldRef, Output, Scan};
+use crate::scan::{Batches, FieldRef, Scan, ScanOutput};
 
 /// The number of rows per batch, small enough to stay in the cache until the encoder reads them.
 const BATCH_ROWS: usize = 4_096;
@@ -36,17 +36,17 @@ struct UnitRows {
 }
 
 /// Ranks the series of some units by the values of some tags, then by their keys.
-struct Ranks {
-    of: HashMap<SeriesId, u32>,
+struct SeriesRanks {
+    by_series: HashMap<SeriesId, u32>,
     /// The values of each requested tag by rank; '' if a series lacks the tag.
     tags: Vec<ArrayRef>,
     /// The text columns that order rows with equal times before the ranks do.
-    texts: Vec<usize>,
+    text_columns: Vec<usize>,
 }
 
 /// A row and its sort keys.
 #[derive(Clone, Copy)]
-struct Place {
+struct RowRef {
     group: u32,
     time: i64,
     /// The rank of its series.
@@ -59,7 +59,7 @@ struct Place {
 ///
 /// # Errors
 /// When a file is corrupt, or a limit of the query is reached.
-pub fn rows(
+pub fn read_sorted_rows(
     scan: &Scan,
     fields: &[FieldRef],
     tags: &[String],
@@ -67,32 +67,32 @@ pub fn rows(
     units: &ScanUnits,
     context: &QueryContext,
 ) -> Result<Batches, QueryError> {
-    let groups = Groups::new(&units.view, &scan.dimensions);
-    let held = AtomicUsize::new(0);
-    let chosen = |rows: Vec<Arc<Rows>>| {
-        let mut read = Vec::with_capacity(1);
+    let groups = SeriesGroups::new(&units.view, &scan.dimensions);
+    let used_bytes = AtomicUsize::new(0);
+    let select_rows = |rows: Vec<Arc<Rows>>| {
+        let mut selected = Vec::with_capacity(1);
         for rows in rows {
-            let of_unit = rows_of_unit(&rows, fields, units)?.best(&scan.output);
-            let bytes = of_unit.bytes();
-            let held = held.fetch_add(bytes, atomic::Ordering::Relaxed) + bytes;
-            check_memory(held, context)?;
-            read.push(of_unit);
+            let unit_rows = project_rows(&rows, fields, units)?.retain_top_n(&scan.output);
+            let bytes = unit_rows.bytes();
+            let used_bytes = used_bytes.fetch_add(bytes, atomic::Ordering::Relaxed) + bytes;
+            check_memory(used_bytes, context)?;
+            selected.push(unit_rows);
         }
-        Ok(read)
+        Ok(selected)
     };
-    let read: Vec<UnitRows> = match units.nearest() {
-        Some(nearest) => chosen(nearest.read(units, &groups, context)?)?,
+    let buffers: Vec<UnitRows> = match units.limit_scan() {
+        Some(limit_scan) => select_rows(limit_scan.read(units, &groups, context)?)?,
         None => {
-            let read = for_each(&units.list, units.threads, context, |unit| {
-                chosen(units.read(unit, &context.scan_budget)?)
+            let buffers = map_units(&units.list, units.threads, context, |unit| {
+                select_rows(units.read(unit, &context.scan_budget)?)
             })?;
-            read.into_iter().flatten().collect()
+            buffers.into_iter().flatten().collect()
         }
     };
-    let ranks = Ranks::of(&read, &units.view, scan, tags);
+    let ranks = SeriesRanks::new(&buffers, &units.view, scan, tags);
     let tags = ranks.tags.iter().map(|tag| tag.get_array_memory_size());
-    check_memory(held.into_inner() + tags.sum::<usize>(), context)?;
-    let order = order_of(&read, &groups, &ranks, scan, limit);
+    check_memory(used_bytes.into_inner() + tags.sum::<usize>(), context)?;
+    let order = sort_rows(&buffers, &groups, &ranks, scan, limit);
     context.check()?;
     if order.is_empty() {
         return Ok(Box::new(std::iter::empty()));
@@ -103,17 +103,17 @@ pub fn rows(
     Ok(Box::new(starts.map(move |start| {
         context.check()?;
         let end = (start + BATCH_ROWS).min(order.len());
-        batch(&order[start..end], &read, &ranks, &groups, dimensions)
+        build_batch(&order[start..end], &buffers, &ranks, &groups, dimensions)
     })))
 }
 
-fn rows_of_unit(
+fn project_rows(
     rows: &Rows,
     fields: &[FieldRef],
     units: &ScanUnits,
 ) -> Result<UnitRows, QueryError> {
-    let field = |field: &FieldRef| match units.layout.field(&field.name, field.field_type) {
-        Some(at) => field_array(&units.layout.fields[at], rows).map_err(|e| arrow_error(&e)),
+    let field = |field: &FieldRef| match units.layout.field_index(&field.name, field.field_type) {
+        Some(index) => field_array(&units.layout.fields[index], rows).map_err(|e| arrow_error(&e)),
         None => Err(QueryError::Internal(format!(
             "field {} is missing from the scan layout",
             field.name
@@ -124,7 +124,7 @@ fn rows_of_unit(
         times: rows.times.clone(),
         fields: fields.iter().map(field).collect::<Result<_, _>>()?,
     }
-    .with_any())
+    .without_empty_rows())
 }
 
 impl UnitRows {
@@ -137,45 +137,54 @@ impl UnitRows {
     }
 
     /// Removes rows without any of the fields.
-    fn with_any(self) -> Self {
+    fn without_empty_rows(self) -> Self {
         let fields = &self.fields;
         if fields.iter().any(|column| column.null_count() == 0) {
             return self;
         }
-        let kept = (0..self.times.len())
-            .filter(|row| has_any(fields, *row))
+        let row_indices = (0..self.times.len())
+            .filter(|row| has_any_value(fields, *row))
             .map(|row| row as u32);
-        let kept = kept.collect();
-        self.kept(kept)
+        let row_indices = row_indices.collect();
+        self.take_rows(row_indices)
     }
 
     /// Removes rows that cannot be among the best, if only these are requested.
-    fn best(self, output: &Output) -> Self {
-        let Output::Rows {
-            best: Some(best), ..
+    fn retain_top_n(self, output: &ScanOutput) -> Self {
+        let ScanOutput::Rows {
+            top_n: Some(top_n), ..
         } = output
         else {
             return self;
         };
-        let column = self.fields.get(best.field);
-        let kept = column.and_then(|column| best::places(&self.series, &self.times, column, *best));
-        match kept {
-            Some(kept) if kept.len() < self.times.len() => self.kept(kept),
+        let column = self.fields.get(top_n.field);
+        let row_indices = column
+            .and_then(|column| top_n::candidate_rows(&self.series, &self.times, column, *top_n));
+        match row_indices {
+            Some(row_indices) if row_indices.len() < self.times.len() => {
+                self.take_rows(row_indices)
+            }
             _ => self,
         }
     }
 
-    fn kept(self, kept: Vec<u32>) -> Self {
+    fn take_rows(self, take_rows: Vec<u32>) -> Self {
         let fields = &self.fields;
-        let indices = UInt32Array::from(kept.clone());
-        let kept_of = |column: &ArrayRef| {
+        let indices = UInt32Array::from(take_rows.clone());
+        let take_column = |column: &ArrayRef| {
             // `take` fails only for invalid indices, and these are from the same column.
             take(column, &indices, None).unwrap_or_else(|_| column.clone())
         };
         Self {
-            series: kept.iter().map(|row| self.series[*row as usize]).collect(),
-            times: kept.iter().map(|row| self.times[*row as usize]).collect(),
-            fields: fields.iter().map(kept_of).collect(),
+            series: take_rows
+                .iter()
+                .map(|row| self.series[*row as usize])
+                .collect(),
+            times: take_rows
+                .iter()
+                .map(|row| self.times[*row as usize])
+                .collect(),
+            fields: fields.iter().map(take_column).collect(),
         }
     }
 }
@@ -183,103 +192,117 @@ impl UnitRows {
 /// Fails if a query exceeds its memory limit.
 pub fn check_memory(bytes: usize, context: &QueryContext) -> Result<(), QueryError> {
     if bytes > context.memory_bytes_max {
-        return Err(QueryError::Memory {
+        return Err(QueryError::MemoryLimit {
             limit_bytes: context.memory_bytes_max,
         });
     }
     Ok(())
 }
 
-impl Ranks {
-    fn of(read: &[UnitRows], view: &ReadView, scan: &Scan, tags: &[String]) -> Self {
-        let texts = scan.output.texts_in_front();
-        let (first, texts) = match tags_in_front(&scan.output, &texts) {
+impl SeriesRanks {
+    fn new(buffers: &[UnitRows], view: &ReadView, scan: &Scan, tags: &[String]) -> Self {
+        let texts = scan.output.leading_text_columns();
+        let (leading_tags, text_columns) = match leading_tag_columns(&scan.output, &texts) {
             Some(tags) => (tags, Vec::new()),
             None => (Vec::new(), texts),
         };
-        let stretches = read
+        let series_runs = buffers
             .iter()
             .flat_map(|rows| rows.series.chunk_by(|a, b| a == b));
-        let mut series: Vec<SeriesId> = stretches.map(|stretch| stretch[0]).collect();
+        let mut series: Vec<SeriesId> = series_runs.map(|run| run[0]).collect();
         series.sort_unstable();
         series.dedup();
-        let of = |all: &SeriesIndex| Self::of_series(all, series, &first, tags);
-        let (tags, of) = view.table.with_series(of);
-        Self { tags, of, texts }
+        let rank_series = |series_index: &SeriesIndex| {
+            Self::rank_series(series_index, series, &leading_tags, tags)
+        };
+        let (tags, by_series) = view.table.with_series(rank_series);
+        Self {
+            tags,
+            by_series,
+            text_columns,
+        }
     }
 
     /// The values of some tags by rank, and the ranks of some series. Series are ordered by the values of
     /// `leading_tags`, then by their keys.
-    fn of_series(
-        all: &SeriesIndex,
+    fn rank_series(
+        series_index: &SeriesIndex,
         series: Vec<SeriesId>,
-        first: &[&String],
+        leading_tags: &[&String],
         tags: &[String],
     ) -> (Vec<ArrayRef>, HashMap<SeriesId, u32>) {
-        let values = |id: SeriesId| first.iter().map(|tag| all.tag(id, tag)).collect();
+        let values = |id: SeriesId| {
+            leading_tags
+                .iter()
+                .map(|tag| series_index.tag(id, tag))
+                .collect()
+        };
         let mut order: Vec<(Vec<Cow<'_, str>>, SeriesId)> =
             series.into_iter().map(|id| (values(id), id)).collect();
         order.sort_unstable_by(|(a_tags, a), (b_tags, b)| {
-            let keys = || all.key(*a).cmp(all.key(*b));
+            let keys = || series_index.key(*a).cmp(series_index.key(*b));
             a_tags.cmp(b_tags).then_with(keys)
         });
-        let values_of = |tag: &String| {
-            let values = order.iter().map(|(_, id)| all.tag(*id, tag));
+        let tag_values = |tag: &String| {
+            let values = order.iter().map(|(_, id)| series_index.tag(*id, tag));
             Arc::new(StringArray::from_iter_values(values)) as ArrayRef
         };
         (
-            tags.iter().map(values_of).collect(),
+            tags.iter().map(tag_values).collect(),
             order.iter().map(|(_, id)| *id).zip(0..).collect(),
         )
     }
 }
 
 /// The leading text columns if all of them are tags. In that case they determine the order of the series themselves.
-fn tags_in_front<'a>(output: &'a Output, texts: &[usize]) -> Option<Vec<&'a String>> {
-    let Output::Rows { fields, tags, .. } = output else {
+fn leading_tag_columns<'a>(output: &'a ScanOutput, texts: &[usize]) -> Option<Vec<&'a String>> {
+    let ScanOutput::Rows { fields, tags, .. } = output else {
         return None;
     };
-    let tag = |at: &usize| tags.get(at.checked_sub(fields.len())?);
+    let tag = |index: &usize| tags.get(index.checked_sub(fields.len())?);
     texts.iter().map(tag).collect()
 }
 
 /// Compares rows with equal times by text columns. A missing value is the smallest.
-fn compare_texts(a: &Place, b: &Place, read: &[UnitRows], ranks: &Ranks) -> Ordering {
-    let text = |place: &Place, at: usize| {
-        let fields = &read[place.unit as usize].fields;
-        let (column, row) = match at.checked_sub(fields.len()) {
-            None => (fields[at].as_string_opt::<i32>()?, place.row as usize),
-            Some(tag) => (ranks.tags[tag].as_string_opt::<i32>()?, place.rank as usize),
+fn compare_texts(a: &RowRef, b: &RowRef, buffers: &[UnitRows], ranks: &SeriesRanks) -> Ordering {
+    let text = |row_ref: &RowRef, index: usize| {
+        let fields = &buffers[row_ref.unit as usize].fields;
+        let (column, row) = match index.checked_sub(fields.len()) {
+            None => (fields[index].as_string_opt::<i32>()?, row_ref.row as usize),
+            Some(tag) => (
+                ranks.tags[tag].as_string_opt::<i32>()?,
+                row_ref.rank as usize,
+            ),
         };
         column.is_valid(row).then(|| column.value(row))
     };
     ranks
-        .texts
+        .text_columns
         .iter()
-        .map(|at| text(a, *at).cmp(&text(b, *at)))
+        .map(|index| text(a, *index).cmp(&text(b, *index)))
         .find(|ordering| ordering.is_ne())
         .unwrap_or(Ordering::Equal)
 }
 
 /// All rows that belong to a group, ordered by group and by the rank of their series.
-fn places_by_series(read: &[UnitRows], groups: &Groups, ranks: &Ranks) -> Vec<Place> {
-    let mut stretches = Vec::new();
-    for (unit, rows) in (0_u32..).zip(read) {
+fn rows_by_series(buffers: &[UnitRows], groups: &SeriesGroups, ranks: &SeriesRanks) -> Vec<RowRef> {
+    let mut series_runs = Vec::new();
+    for (unit, rows) in (0_u32..).zip(buffers) {
         let mut from = 0;
-        for stretch in rows.series.chunk_by(|a, b| a == b) {
-            let (group, to) = (groups.of(stretch[0]), from + stretch.len() as u32);
-            let rank = ranks.of.get(&stretch[0]).copied().unwrap_or_default();
+        for run in rows.series.chunk_by(|a, b| a == b) {
+            let (group, to) = (groups.get(run[0]), from + run.len() as u32);
+            let rank = ranks.by_series.get(&run[0]).copied().unwrap_or_default();
             if group != NO_GROUP {
-                stretches.push((group, rank, unit, from, to));
+                series_runs.push((group, rank, unit, from, to));
             }
             from = to;
         }
     }
-    stretches.sort_unstable();
-    let mut places = Vec::with_capacity(read.iter().map(|rows| rows.times.len()).sum());
-    for (group, rank, unit, from, to) in stretches {
-        let times = &read[unit as usize].times;
-        places.extend((from..to).map(|row| Place {
+    series_runs.sort_unstable();
+    let mut row_refs = Vec::with_capacity(buffers.iter().map(|rows| rows.times.len()).sum());
+    for (group, rank, unit, from, to) in series_runs {
+        let times = &buffers[unit as usize].times;
+        row_refs.extend((from..to).map(|row| RowRef {
             group,
             time: times[row as usize],
             rank,
@@ -287,72 +310,75 @@ fn places_by_series(read: &[UnitRows], groups: &Groups, ranks: &Ranks) -> Vec<Pl
             row,
         }));
     }
-    places
+    row_refs
 }
 
-fn order_of(
-    read: &[UnitRows],
-    groups: &Groups,
-    ranks: &Ranks,
+fn sort_rows(
+    buffers: &[UnitRows],
+    groups: &SeriesGroups,
+    ranks: &SeriesRanks,
     scan: &Scan,
     limit: Option<u64>,
-) -> Vec<Place> {
-    let mut places = places_by_series(read, groups, ranks);
-    for group in places.chunk_by_mut(|a, b| a.group == b.group) {
+) -> Vec<RowRef> {
+    let mut row_refs = rows_by_series(buffers, groups, ranks);
+    for group in row_refs.chunk_by_mut(|a, b| a.group == b.group) {
         // The sort is stable, so equal times stay in the order of their series.
-        group.sort_by_key(|place| place.time);
+        group.sort_by_key(|row_ref| row_ref.time);
     }
-    if !ranks.texts.is_empty() {
-        let same = |a: &Place, b: &Place| (a.group, a.time) == (b.group, b.time);
-        for ties in places.chunk_by_mut(same).filter(|ties| ties.len() > 1) {
-            ties.sort_by(|a, b| compare_texts(a, b, read, ranks));
+    if !ranks.text_columns.is_empty() {
+        let is_tie = |a: &RowRef, b: &RowRef| (a.group, a.time) == (b.group, b.time);
+        for ties in row_refs.chunk_by_mut(is_tie).filter(|ties| ties.len() > 1) {
+            ties.sort_by(|a, b| compare_texts(a, b, buffers, ranks));
         }
     }
     if scan.descending {
-        for group in places.chunk_by_mut(|a, b| a.group == b.group) {
+        for group in row_refs.chunk_by_mut(|a, b| a.group == b.group) {
             group.reverse();
         }
     }
     if let Some(limit) = limit {
         let mut count = 0;
         let mut last = NO_GROUP;
-        places.retain(|place| {
-            count = if place.group == last { count + 1 } else { 1 };
-            last = place.group;
+        row_refs.retain(|row_ref| {
+            count = if row_ref.group == last { count + 1 } else { 1 };
+            last = row_ref.group;
             count <= limit
         });
     }
-    places
+    row_refs
 }
 
-fn batch(
-    places: &[Place],
-    read: &[UnitRows],
-    ranks: &Ranks,
-    groups: &Groups,
+fn build_batch(
+    row_refs: &[RowRef],
+    buffers: &[UnitRows],
+    ranks: &SeriesRanks,
+    groups: &SeriesGroups,
     dimensions: usize,
 ) -> Result<RecordBatch, QueryError> {
     let mut arrays: Vec<ArrayRef> = Vec::new();
-    for at in 0..dimensions {
-        let values = places
+    for index in 0..dimensions {
+        let values = row_refs
             .iter()
-            .map(|place| groups.values[place.group as usize][at].as_str());
+            .map(|row_ref| groups.values[row_ref.group as usize][index].as_str());
         arrays.push(Arc::new(StringArray::from_iter_values(values)));
     }
-    let times = places.iter().map(|place| place.time);
+    let times = row_refs.iter().map(|row_ref| row_ref.time);
     arrays.push(Arc::new(Int64Array::from_iter_values(times)));
-    let indices: Vec<(usize, usize)> = places
+    let indices: Vec<(usize, usize)> = row_refs
         .iter()
-        .map(|place| (place.unit as usize, place.row as usize))
+        .map(|row_ref| (row_ref.unit as usize, row_ref.row as usize))
         .collect();
-    let fields = read.first().map_or(0, |rows| rows.fields.len());
-    for at in 0..fields {
-        let sources: Vec<&dyn Array> = read.iter().map(|rows| rows.fields[at].as_ref()).collect();
+    let fields = buffers.first().map_or(0, |rows| rows.fields.len());
+    for index in 0..fields {
+        let sources: Vec<&dyn Array> = buffers
+            .iter()
+            .map(|rows| rows.fields[index].as_ref())
+            .collect();
         arrays.push(interleave(&sources, &indices).map_err(|error| arrow_error(&error))?);
     }
-    let by_rank = UInt32Array::from_iter_values(places.iter().map(|place| place.rank));
+    let by_rank = UInt32Array::from_iter_values(row_refs.iter().map(|row_ref| row_ref.rank));
     for tag in &ranks.tags {
         arrays.push(take(tag, &by_rank, None).map_err(|error| arrow_error(&error))?);
     }
-    batch_of(arrays)
+    batch_from_arrays(arrays)
 }

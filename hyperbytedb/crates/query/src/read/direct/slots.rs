@@ -3,17 +3,17 @@
 
 use foldhash::{HashMap, HashMapExt};
 
-use crate::scan::Window;
+use crate::scan::BucketInterval;
 
 /// The maximum size of a dense table that may be mostly empty.
-const EMPTY_MAX: usize = 1 << 22;
+const MAX_MOSTLY_EMPTY_CELLS: usize = 1 << 22;
 /// The maximum size of a dense table for any number of rows.
-const DENSE_MAX: usize = 1 << 26;
+const MAX_DENSE_CELLS: usize = 1 << 26;
 
 /// Numbers (group, bucket) pairs in the order in which they occur.
 #[derive(Clone)]
-pub struct Slots {
-    window: Option<Window>,
+pub struct SlotTable {
+    window: Option<BucketInterval>,
     /// The start of the first bucket.
     origin: i64,
     buckets: usize,
@@ -26,7 +26,7 @@ pub struct Slots {
 
 /// The start of the bucket that contains a time.
 #[must_use]
-pub fn bucket_start(window: Window, time: i64) -> i64 {
+pub fn bucket_start(window: BucketInterval, time: i64) -> i64 {
     if let Some(shifted) = time.checked_sub(window.offset) {
         return time.saturating_sub(shifted.rem_euclid(window.every));
     }
@@ -35,13 +35,13 @@ pub fn bucket_start(window: Window, time: i64) -> i64 {
     start.clamp(i128::from(i64::MIN), i128::from(i64::MAX)) as i64
 }
 
-impl Slots {
+impl SlotTable {
     /// Creates slots for a number of groups and an approximate number of rows with times within `bounds`. Without a
     /// window, each group has a single bucket that starts at `min_time`.
     #[must_use]
     pub fn new(
         groups: usize,
-        window: Option<Window>,
+        window: Option<BucketInterval>,
         rows: u64,
         bounds: (i64, i64),
         min_time: i64,
@@ -55,10 +55,10 @@ impl Slots {
                 (origin, usize::try_from(buckets).unwrap_or(usize::MAX))
             }
         };
-        let filled = usize::try_from(rows).unwrap_or(usize::MAX);
+        let row_count = usize::try_from(rows).unwrap_or(usize::MAX);
         let cells = groups
             .checked_mul(buckets)
-            .filter(|cells| *cells <= filled.clamp(EMPTY_MAX, DENSE_MAX));
+            .filter(|cells| *cells <= row_count.clamp(MAX_MOSTLY_EMPTY_CELLS, MAX_DENSE_CELLS));
         Self {
             window,
             origin,
@@ -81,7 +81,7 @@ impl Slots {
         }
     }
 
-    /// As [`Slots::bucket`], for a time after `last`, the end of another bucket. Faster if the time is in the next
+    /// As [`SlotTable::bucket`], for a time after `last`, the end of another bucket. Faster if the time is in the next
     /// bucket, which is the usual case.
     #[must_use]
     pub fn bucket_after(&self, last: i64, time: i64) -> (i64, i64) {
@@ -95,9 +95,9 @@ impl Slots {
 
     /// The slot of a group and the bucket that starts at `start`.
     pub fn slot(&mut self, group: u32, start: i64) -> usize {
-        let fresh = self.keys.len() as u32;
+        let next_slot = self.keys.len() as u32;
         let slot = if self.dense.is_empty() {
-            *self.sparse.entry((group, start)).or_insert(fresh)
+            *self.sparse.entry((group, start)).or_insert(next_slot)
         } else {
             let bucket = match self.window {
                 None => 0,
@@ -109,17 +109,17 @@ impl Slots {
             };
             let cell = &mut self.dense[group as usize * self.buckets + bucket];
             if *cell == 0 {
-                *cell = fresh + 1;
+                *cell = next_slot + 1;
             }
             *cell - 1
         };
-        if slot == fresh {
+        if slot == next_slot {
             self.keys.push((group, start));
         }
         slot as usize
     }
 
-    /// Frees the lookup tables. [`Slots::slot`] must not be called after this.
+    /// Frees the lookup tables. [`SlotTable::slot`] must not be called after this.
     pub fn close(&mut self) {
         self.dense = Vec::new();
         self.sparse = HashMap::new();
@@ -133,7 +133,7 @@ impl Slots {
 
     /// The slots ordered by group and then by bucket.
     #[must_use]
-    pub fn in_order(&self, descending: bool) -> Vec<usize> {
+    pub fn sorted_slots(&self, descending: bool) -> Vec<usize> {
         if self.dense.is_empty() {
             let mut order: Vec<usize> = (0..self.keys.len()).collect();
             order.sort_unstable_by_key(|slot| self.keys[*slot]);
@@ -147,8 +147,8 @@ impl Slots {
         let mut order = Vec::with_capacity(self.keys.len());
         for group in self.dense.chunks(self.buckets) {
             let start = order.len();
-            let taken = group.iter().filter(|slot| **slot != 0);
-            order.extend(taken.map(|slot| *slot as usize - 1));
+            let occupied = group.iter().filter(|slot| **slot != 0);
+            order.extend(occupied.map(|slot| *slot as usize - 1));
             if descending {
                 order[start..].reverse();
             }
@@ -162,8 +162,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buckets_start_below_their_times_before_1970_too() {
-        let window = Window {
+    fn bucket_start_rounds_down_before_epoch() {
+        let window = BucketInterval {
             every: 10,
             offset: 3,
         };
@@ -174,29 +174,29 @@ mod tests {
     }
 
     #[test]
-    fn buckets_may_be_as_far_apart_as_times_can_be() {
+    fn slots_cover_full_i64_time_range() {
         let every = 1 << 60;
-        let window = Some(Window { every, offset: 0 });
-        let mut slots = Slots::new(2, window, 100, (i64::MIN, i64::MAX), 0);
+        let window = Some(BucketInterval { every, offset: 0 });
+        let mut slots = SlotTable::new(2, window, 100, (i64::MIN, i64::MAX), 0);
         let times = [i64::MIN, 0, i64::MAX];
-        let mut given = Vec::new();
+        let mut assigned = Vec::new();
         for group in [0, 1] {
             for time in times {
                 let start = slots.bucket(time).0;
-                given.push(slots.slot(group, start));
+                assigned.push(slots.slot(group, start));
             }
         }
-        assert_eq!(given, [0, 1, 2, 3, 4, 5]);
+        assert_eq!(assigned, [0, 1, 2, 3, 4, 5]);
     }
 
     #[test]
-    fn dense_and_sparse_number_alike() {
-        let window = Some(Window {
+    fn dense_and_sparse_tables_assign_same_slots() {
+        let window = Some(BucketInterval {
             every: 10,
             offset: 0,
         });
-        let mut dense = Slots::new(2, window, 0, (0, 99), 0);
-        let mut sparse = Slots::new(2, window, 5, (0, i64::MAX), 0);
+        let mut dense = SlotTable::new(2, window, 0, (0, 99), 0);
+        let mut sparse = SlotTable::new(2, window, 5, (0, i64::MAX), 0);
         for (group, time) in [(0, 5), (1, 5), (0, 17), (1, 9), (0, 3)] {
             let (a, b) = (dense.bucket(time).0, sparse.bucket(time).0);
             assert_eq!(dense.slot(group, a), sparse.slot(group, b));
@@ -206,8 +206,8 @@ mod tests {
         }
         assert_eq!(dense.keys(), [(0, 0), (1, 0), (0, 10)]);
         for slots in [dense, sparse] {
-            assert_eq!(slots.in_order(false), [0, 2, 1]);
-            assert_eq!(slots.in_order(true), [2, 0, 1]);
+            assert_eq!(slots.sorted_slots(false), [0, 2, 1]);
+            assert_eq!(slots.sorted_slots(true), [2, 0, 1]);
         }
     }
 }

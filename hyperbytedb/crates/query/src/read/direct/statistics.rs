@@ -8,13 +8,13 @@ use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use arrow_array::{Array, ArrayRef, ArrowPrimitiveType, Float64Array, Int64Array, PrimitiveArray};
 use points::FieldType;
 
-use super::accumulate::{Accumulate, Again, slot_of};
-use super::tally::{Number, Tally};
-use crate::scan::{Aggregate, AggregateFunction, Percent};
+use super::accumulate::{Accumulator, AccumulatorFactory, slot_mut};
+use super::distribution::{Number, ValueDistribution};
+use crate::scan::{AggregateCall, AggregateFunction, Percent};
 
 /// The statistic to compute.
 #[derive(Debug, Clone, Copy)]
-enum Statistic {
+enum DistributionStatistic {
     Median,
     Percentile(Percent),
     CountDistinct,
@@ -23,137 +23,141 @@ enum Statistic {
 
 /// Creates the accumulator of a call; `None` if the function is not one of these.
 #[must_use]
-pub fn accumulator(call: &Aggregate) -> Option<Box<dyn Accumulate>> {
+pub fn accumulator(call: &AggregateCall) -> Option<Box<dyn Accumulator>> {
     Some(match call.field.field_type {
-        FieldType::Float => typed::<Float64Type>(call.function)?,
-        FieldType::Unsigned => typed::<UInt64Type>(call.function)?,
-        _ => typed::<Int64Type>(call.function)?,
+        FieldType::Float => typed_accumulator::<Float64Type>(call.function)?,
+        FieldType::Unsigned => typed_accumulator::<UInt64Type>(call.function)?,
+        _ => typed_accumulator::<Int64Type>(call.function)?,
     })
 }
 
-fn typed<T: ArrowPrimitiveType<Native: Number>>(
+fn typed_accumulator<T: ArrowPrimitiveType<Native: Number>>(
     function: AggregateFunction,
-) -> Option<Box<dyn Accumulate>> {
+) -> Option<Box<dyn Accumulator>> {
     let statistic = match function {
-        AggregateFunction::Stddev => return Some(Box::new(Deviations::<T>::default())),
-        AggregateFunction::Median => Statistic::Median,
-        AggregateFunction::Percentile(percent) => Statistic::Percentile(percent),
-        AggregateFunction::CountDistinct => Statistic::CountDistinct,
-        AggregateFunction::Mode => Statistic::Mode,
+        AggregateFunction::Stddev => return Some(Box::new(StddevAccumulator::<T>::default())),
+        AggregateFunction::Median => DistributionStatistic::Median,
+        AggregateFunction::Percentile(percent) => DistributionStatistic::Percentile(percent),
+        AggregateFunction::CountDistinct => DistributionStatistic::CountDistinct,
+        AggregateFunction::Mode => DistributionStatistic::Mode,
         _ => return None,
     };
-    Some(Box::new(Tallies::<T> {
+    Some(Box::new(DistributionAccumulator::<T> {
         statistic,
         slots: Vec::new(),
     }))
 }
 
 /// Calls a function for each contiguous run of non-null values.
-fn each_piece<T: ArrowPrimitiveType>(
+fn for_each_valid_slice<T: ArrowPrimitiveType>(
     values: &ArrayRef,
     range: Range<usize>,
-    take: &mut dyn FnMut(&[T::Native]),
+    visit: &mut dyn FnMut(&[T::Native]),
 ) {
     let Some(array) = values.as_any().downcast_ref::<PrimitiveArray<T>>() else {
         return;
     };
     match array.nulls().filter(|nulls| nulls.null_count() > 0) {
-        None => take(&array.values()[range]),
+        None => visit(&array.values()[range]),
         Some(nulls) => {
             let nulls = nulls.slice(range.start, range.len());
             for (from, to) in nulls.valid_slices() {
-                take(&array.values()[range.start + from..range.start + to]);
+                visit(&array.values()[range.start + from..range.start + to]);
             }
         }
     }
 }
 
 /// Accumulates `median`, `percentile`, `count(distinct)` and `mode`.
-struct Tallies<T: ArrowPrimitiveType> {
-    statistic: Statistic,
-    slots: Vec<Tally<T::Native>>,
+struct DistributionAccumulator<T: ArrowPrimitiveType> {
+    statistic: DistributionStatistic,
+    slots: Vec<ValueDistribution<T::Native>>,
 }
 
-impl<T: ArrowPrimitiveType<Native: Number>> Tallies<T> {
-    fn each<R>(
+impl<T: ArrowPrimitiveType<Native: Number>> DistributionAccumulator<T> {
+    fn map_slots<R>(
         &mut self,
         order: &[usize],
-        of: impl Fn(&mut Tally<T::Native>) -> Option<R>,
+        compute: impl Fn(&mut ValueDistribution<T::Native>) -> Option<R>,
     ) -> Vec<Option<R>> {
-        let one = |slot: &usize| {
-            let tally = self.slots.get_mut(*slot)?;
-            (tally.len() > 0).then(|| of(tally)).flatten()
+        let compute_slot = |slot: &usize| {
+            let distribution = self.slots.get_mut(*slot)?;
+            (distribution.len() > 0)
+                .then(|| compute(distribution))
+                .flatten()
         };
-        order.iter().map(one).collect()
+        order.iter().map(compute_slot).collect()
     }
 }
 
-fn median<V: Number>(tally: &mut Tally<V>) -> f64 {
-    let middle = tally.len() / 2;
-    let (upper, _) = tally.at(middle);
-    if tally.len() % 2 == 1 {
-        return upper.float();
+fn median<V: Number>(distribution: &mut ValueDistribution<V>) -> f64 {
+    let middle = distribution.len() / 2;
+    let (upper, _) = distribution.value_at_rank(middle);
+    if distribution.len() % 2 == 1 {
+        return upper.to_f64();
     }
-    let (lower, _) = tally.at(middle - 1);
-    lower.float() + upper.minus(lower) / 2.0
+    let (lower, _) = distribution.value_at_rank(middle - 1);
+    lower.to_f64() + upper.minus(lower) / 2.0
 }
 
-impl<T: ArrowPrimitiveType<Native: Number>> Accumulate for Tallies<T> {
+impl<T: ArrowPrimitiveType<Native: Number>> Accumulator for DistributionAccumulator<T> {
     fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
-        let tally = slot_of(&mut self.slots, slot);
-        each_piece::<T>(values, range, &mut |values| tally.add(values));
+        let distribution = slot_mut(&mut self.slots, slot);
+        for_each_valid_slice::<T>(values, range, &mut |values| distribution.add(values));
     }
 
-    fn merge(&mut self, other: &dyn Accumulate, slots: &[usize]) {
+    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
         if let Some(other) = other.as_any().downcast_ref::<Self>() {
-            for (tally, slot) in other.slots.iter().zip(slots) {
-                slot_of(&mut self.slots, *slot).add_all(tally);
+            for (distribution, slot) in other.slots.iter().zip(slots) {
+                slot_mut(&mut self.slots, *slot).merge_from(distribution);
             }
         }
     }
 
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
         vec![match self.statistic {
-            Statistic::Median => {
-                let medians = self.each(order, |tally| Some(median(tally)));
+            DistributionStatistic::Median => {
+                let medians = self.map_slots(order, |distribution| Some(median(distribution)));
                 Arc::new(Float64Array::from(medians)) as ArrayRef
             }
-            Statistic::CountDistinct => {
-                let counts = self.each(order, |tally| i64::try_from(tally.distinct()).ok());
+            DistributionStatistic::CountDistinct => {
+                let counts = self.map_slots(order, |distribution| {
+                    i64::try_from(distribution.distinct_count()).ok()
+                });
                 Arc::new(Int64Array::from(counts))
             }
-            Statistic::Mode => Arc::new(PrimitiveArray::<T>::from_iter(
-                self.each(order, Tally::mode),
+            DistributionStatistic::Mode => Arc::new(PrimitiveArray::<T>::from_iter(
+                self.map_slots(order, ValueDistribution::mode),
             )),
-            Statistic::Percentile(percent) => {
-                let value = |tally: &mut Tally<T::Native>| {
-                    let place = percent.place(tally.len())?;
-                    Some(tally.at(place).0)
+            DistributionStatistic::Percentile(percent) => {
+                let value = |distribution: &mut ValueDistribution<T::Native>| {
+                    let rank = percent.rank(distribution.len())?;
+                    Some(distribution.value_at_rank(rank).0)
                 };
-                let values = self.each(order, value);
+                let values = self.map_slots(order, value);
                 Arc::new(PrimitiveArray::<T>::from_iter(values))
             }
         }]
     }
 
     fn bytes(&self) -> usize {
-        self.slots.iter().map(Tally::bytes).sum()
+        self.slots.iter().map(ValueDistribution::bytes).sum()
     }
 
-    fn again(&mut self, descending: bool) -> Option<Again> {
-        let Statistic::Percentile(percent) = self.statistic else {
+    fn second_pass(&mut self, descending: bool) -> Option<AccumulatorFactory> {
+        let DistributionStatistic::Percentile(percent) = self.statistic else {
             return None;
         };
         let slots: Vec<usize> = (0..self.slots.len()).collect();
-        let wanted = self.each(&slots, |tally| {
-            let place = percent.place(tally.len())?;
-            let (value, smaller) = tally.at(place);
-            Some((value, place - smaller))
+        let targets = self.map_slots(&slots, |distribution| {
+            let rank = percent.rank(distribution.len())?;
+            let (value, smaller_count) = distribution.value_at_rank(rank);
+            Some((value, rank - smaller_count))
         });
-        let wanted: Arc<[_]> = wanted.into();
+        let targets: Arc<[_]> = targets.into();
         Some(Box::new(move || {
-            Box::new(Times::<T> {
-                wanted: wanted.clone(),
+            Box::new(TimeAccumulator::<T> {
+                targets: targets.clone(),
                 descending,
                 slots: Vec::new(),
             })
@@ -166,47 +170,47 @@ impl<T: ArrowPrimitiveType<Native: Number>> Accumulate for Tallies<T> {
 }
 
 /// The result of a slot, and its index among the equal values in scan order.
-type Wanted<V> = Option<(V, usize)>;
+type TargetValue<V> = Option<(V, usize)>;
 
 /// Finds the times of results whose values are known already.
-struct Times<T: ArrowPrimitiveType> {
-    wanted: Arc<[Wanted<T::Native>]>,
+struct TimeAccumulator<T: ArrowPrimitiveType> {
+    targets: Arc<[TargetValue<T::Native>]>,
     descending: bool,
     slots: Vec<Vec<i64>>,
 }
 
-impl<T: ArrowPrimitiveType<Native: Number>> Accumulate for Times<T> {
+impl<T: ArrowPrimitiveType<Native: Number>> Accumulator for TimeAccumulator<T> {
     fn update(&mut self, slot: usize, values: &ArrayRef, times: &[i64], range: Range<usize>) {
-        let Some((wanted, _)) = self.wanted.get(slot).copied().flatten() else {
+        let Some((target, _)) = self.targets.get(slot).copied().flatten() else {
             return;
         };
         let Some(array) = values.as_any().downcast_ref::<PrimitiveArray<T>>() else {
             return;
         };
-        let held = slot_of(&mut self.slots, slot);
+        let slot_times = slot_mut(&mut self.slots, slot);
         let rows = range.clone().zip(&array.values()[range]);
-        let equal = rows.filter(|(row, value)| **value == wanted && array.is_valid(*row));
-        held.extend(equal.map(|(row, _)| times[row]));
+        let equal = rows.filter(|(row, value)| **value == target && array.is_valid(*row));
+        slot_times.extend(equal.map(|(row, _)| times[row]));
     }
 
-    fn merge(&mut self, other: &dyn Accumulate, slots: &[usize]) {
+    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
         if let Some(other) = other.as_any().downcast_ref::<Self>() {
             for (times, slot) in other.slots.iter().zip(slots) {
-                slot_of(&mut self.slots, *slot).extend_from_slice(times);
+                slot_mut(&mut self.slots, *slot).extend_from_slice(times);
             }
         }
     }
 
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
         let mut time = |slot: &usize| {
-            let (_, place) = self.wanted.get(*slot).copied().flatten()?;
+            let (_, rank) = self.targets.get(*slot).copied().flatten()?;
             let times = self.slots.get_mut(*slot)?;
             let last = times.len().checked_sub(1)?;
-            let place = match self.descending {
-                true => last.checked_sub(place)?,
-                false => place.min(last),
+            let rank = match self.descending {
+                true => last.checked_sub(rank)?,
+                false => rank.min(last),
             };
-            Some(*times.select_nth_unstable(place).1)
+            Some(*times.select_nth_unstable(rank).1)
         };
         let times = order.iter().map(&mut time);
         vec![Arc::new(times.collect::<Int64Array>())]
@@ -232,28 +236,28 @@ struct Moments {
 /// The number of floats to add in parallel, so that the compiler can use SIMD instructions.
 const LANES: usize = 8;
 
-fn add_up<V: Copy>(values: &[V], of: impl Fn(V) -> f64) -> f64 {
+fn sum_by<V: Copy>(values: &[V], to_term: impl Fn(V) -> f64) -> f64 {
     let (chunks, rest) = values.as_chunks::<LANES>();
     let mut lanes = [0.0; LANES];
     for chunk in chunks {
         for (lane, value) in lanes.iter_mut().zip(chunk) {
-            *lane += of(*value);
+            *lane += to_term(*value);
         }
     }
-    lanes.iter().sum::<f64>() + rest.iter().map(|value| of(*value)).sum::<f64>()
+    lanes.iter().sum::<f64>() + rest.iter().map(|value| to_term(*value)).sum::<f64>()
 }
 
 impl Moments {
-    fn of<V: Number>(values: &[V]) -> Self {
+    fn from_values<V: Number>(values: &[V]) -> Self {
         let count = values.len() as f64;
         // Sums the differences from the first value, so that the mean of equal values is exactly that value.
-        let first = values.first().map_or(0.0, |value| value.float());
-        let mean = first + add_up(values, |value| value.float() - first) / count;
-        let square = |value: V| (value.float() - mean) * (value.float() - mean);
+        let first = values.first().map_or(0.0, |value| value.to_f64());
+        let mean = first + sum_by(values, |value| value.to_f64() - first) / count;
+        let square = |value: V| (value.to_f64() - mean) * (value.to_f64() - mean);
         Self {
             count,
             mean,
-            squares: add_up(values, square),
+            squares: sum_by(values, square),
         }
     }
 
@@ -272,12 +276,12 @@ impl Moments {
 }
 
 /// Accumulates `stddev`.
-struct Deviations<T> {
+struct StddevAccumulator<T> {
     slots: Vec<Moments>,
     kind: std::marker::PhantomData<fn() -> T>,
 }
 
-impl<T> Default for Deviations<T> {
+impl<T> Default for StddevAccumulator<T> {
     fn default() -> Self {
         Self {
             slots: Vec::new(),
@@ -286,21 +290,21 @@ impl<T> Default for Deviations<T> {
     }
 }
 
-impl<T: ArrowPrimitiveType<Native: Number>> Accumulate for Deviations<T> {
+impl<T: ArrowPrimitiveType<Native: Number>> Accumulator for StddevAccumulator<T> {
     fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
-        let moments = slot_of(&mut self.slots, slot);
-        each_piece::<T>(values, range, &mut |values| {
+        let moments = slot_mut(&mut self.slots, slot);
+        for_each_valid_slice::<T>(values, range, &mut |values| {
             if !values.is_empty() {
-                moments.add(Moments::of(values));
+                moments.add(Moments::from_values(values));
             }
         });
     }
 
-    fn merge(&mut self, other: &dyn Accumulate, slots: &[usize]) {
+    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
         if let Some(other) = other.as_any().downcast_ref::<Self>() {
             for (moments, slot) in other.slots.iter().zip(slots) {
                 if moments.count > 0.0 {
-                    slot_of(&mut self.slots, *slot).add(*moments);
+                    slot_mut(&mut self.slots, *slot).add(*moments);
                 }
             }
         }
@@ -308,7 +312,10 @@ impl<T: ArrowPrimitiveType<Native: Number>> Accumulate for Deviations<T> {
 
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
         let deviation = |slot: &usize| {
-            let moments = self.slots.get(*slot).filter(|own| own.count > 0.0)?;
+            let moments = self
+                .slots
+                .get(*slot)
+                .filter(|moments| moments.count > 0.0)?;
             // A single value yields 0 / 0, which is NaN.
             Some((moments.squares / (moments.count - 1.0)).sqrt())
         };
@@ -317,7 +324,7 @@ impl<T: ArrowPrimitiveType<Native: Number>> Accumulate for Deviations<T> {
         )]
     }
 
-    fn is_exact(&self) -> bool {
+    fn is_order_independent(&self) -> bool {
         false
     }
 
@@ -331,14 +338,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_values_do_not_deviate() {
+    fn equal_values_have_zero_deviation() {
         let mut moments = Moments::default();
         for count in [6, 1, 360, 9] {
-            moments.add(Moments::of(&vec![21.3; count]));
+            moments.add(Moments::from_values(&vec![21.3; count]));
         }
         assert_eq!((moments.count, moments.squares), (376.0, 0.0));
-        let mut parts = Moments::of(&[1_i64, 2]);
-        parts.add(Moments::of(&[3_i64, 6]));
+        let mut parts = Moments::from_values(&[1_i64, 2]);
+        parts.add(Moments::from_values(&[3_i64, 6]));
         assert_eq!((parts.mean, parts.squares), (3.0, 14.0));
     }
 }

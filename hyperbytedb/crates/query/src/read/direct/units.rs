@@ -13,19 +13,21 @@ use storage::{
 };
 
 use super::counts;
-use super::ends::{self, End, end_of};
-use super::filter::{Filter, places_of};
-use super::nearest::Nearest;
+use super::filter::{RowFilter, set_indices};
+use super::first_last::{self, SeriesEnd, required_end};
+use super::limit::LimitScan;
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::read::cost::{AGGREGATED_VALUES, COUNTED_ROWS, VALUES_FOR_THREADS, rows_of_unit};
-use crate::read::layout::Layout;
-use crate::read::open::open;
-use crate::scan::{Aggregate, Output, Scan};
+use crate::read::cost::{
+    COUNT_UNIT_ROWS, MIN_PARALLEL_VALUES, VALUES_PER_COST_UNIT, rows_per_unit,
+};
+use crate::read::layout::ColumnLayout;
+use crate::read::open::open_view;
+use crate::scan::{AggregateCall, Scan, ScanOutput};
 use crate::scan_budget::ScanBudget;
 
 /// The maximum factor by which a function is slower if it must retain the values.
-const SLOWER: u64 = 8;
+const SLOW_AGGREGATE_FACTOR: u64 = 8;
 
 /// Rows that are read at once.
 pub enum ScanUnit {
@@ -40,7 +42,7 @@ pub enum ScanUnit {
 /// Everything that is necessary to read units.
 pub struct ScanUnits {
     pub view: ReadView,
-    pub layout: Layout,
+    pub layout: ColumnLayout,
     /// Empty if only rows at the ends of series are read, because those units are listed on demand.
     pub list: Vec<ScanUnit>,
     /// The approximate number of rows in all units.
@@ -48,11 +50,11 @@ pub struct ScanUnits {
     /// The number of threads that read the units.
     pub threads: usize,
     /// The end of each series that contains every requested value.
-    end: Option<End>,
+    end: Option<SeriesEnd>,
     /// The rows of each group that are read if its other rows are not needed.
-    nearest: Option<Nearest>,
+    limit_scan: Option<LimitScan>,
     /// The part of the filter that the selection of series does not cover.
-    filter: Option<Filter>,
+    filter: Option<RowFilter>,
 }
 
 impl ScanUnits {
@@ -69,7 +71,7 @@ impl ScanUnits {
         threads_max: usize,
         budget: &ScanBudget,
     ) -> Result<Option<Self>, QueryError> {
-        let Some((mut view, settled)) = open(engine, scan, budget)? else {
+        let Some((mut view, fully_filtered)) = open_view(engine, scan, budget)? else {
             return Ok(None);
         };
         if let Some(series) = series {
@@ -79,35 +81,35 @@ impl ScanUnits {
             }
             view.select(series);
         }
-        let layout = Layout::new(scan, &view)?;
-        let filter = match scan.filter.as_ref().filter(|_| !settled) {
-            Some(filter) => Some(Filter::new(filter, &layout)?),
+        let layout = ColumnLayout::new(scan, &view)?;
+        let filter = match scan.filter.as_ref().filter(|_| !fully_filtered) {
+            Some(filter) => Some(RowFilter::new(filter, &layout)?),
             None => None,
         };
-        let end = end_of(&scan.output).filter(|_| filter.is_none());
+        let end = required_end(&scan.output).filter(|_| filter.is_none());
         let values = |rows: u64| rows * layout.fields.len().max(1) as u64;
         let threads = |rows: u64| match values(rows) {
-            0..VALUES_FOR_THREADS => 1,
+            0..MIN_PARALLEL_VALUES => 1,
             _ => threads_max,
         };
-        let nearest = Nearest::of(scan, &view).filter(|_| filter.is_none());
-        if end.is_none() && nearest.is_none() {
-            view.examine_overlaps(|rows| budget.check(rows / AGGREGATED_VALUES))?;
+        let limit_scan = LimitScan::for_scan(scan, &view).filter(|_| filter.is_none());
+        if end.is_none() && limit_scan.is_none() {
+            view.examine_overlaps(|rows| budget.check(rows / VALUES_PER_COST_UNIT))?;
         }
-        view.skip_known_overlaps();
+        view.skip_duplicate_free_overlaps();
         let (list, rows) = match end {
-            Some(_) => (Vec::new(), ends::cost(view.series().len())),
-            None if let Some(nearest) = nearest => (Vec::new(), nearest.rows(&view)),
+            Some(_) => (Vec::new(), first_last::cost(view.series().len())),
+            None if let Some(limit_scan) = limit_scan => (Vec::new(), limit_scan.max_rows(&view)),
             // Rows that are only counted need not fit into the cache together.
-            None if filter.is_none() && counts::are_all(&scan.output) => {
-                Self::list(&view, view.apart(), COUNTED_ROWS)?
+            None if filter.is_none() && counts::is_count_only(&scan.output) => {
+                Self::list_units(&view, view.separate_read_plan(), COUNT_UNIT_ROWS)?
             }
             None => {
-                let unit_rows = rows_of_unit(layout.fields.len());
-                let (list, rows) = Self::list(&view, view.read_plan(unit_rows)?, unit_rows)?;
+                let unit_rows = rows_per_unit(layout.fields.len());
+                let (list, rows) = Self::list_units(&view, view.read_plan(unit_rows)?, unit_rows)?;
                 if list.len() < threads(rows) {
-                    let each = rows.div_ceil(threads(rows) as u64);
-                    Self::list(&view, view.read_plan(each)?, each)?
+                    let rows_per_thread = rows.div_ceil(threads(rows) as u64);
+                    Self::list_units(&view, view.read_plan(rows_per_thread)?, rows_per_thread)?
                 } else {
                     (list, rows)
                 }
@@ -121,13 +123,13 @@ impl ScanUnits {
             rows,
             threads,
             end,
-            nearest,
+            limit_scan,
             filter,
         }))
     }
 
     /// Lists all units of the view, with about `rows_max` rows each, and returns the approximate number of all rows.
-    fn list(
+    fn list_units(
         view: &ReadView,
         plan: ReadPlan,
         rows_max: u64,
@@ -150,8 +152,8 @@ impl ScanUnits {
                 list.push(ScanUnit::Run(unit));
             }
         }
-        for slice in view.slices_of(&plan.windows) {
-            rows += view.rows_of_slice(slice);
+        for slice in view.split_windows(&plan.windows) {
+            rows += view.estimate_slice_rows(slice);
             list.push(ScanUnit::Slice(slice));
         }
         Ok((list, rows))
@@ -159,27 +161,27 @@ impl ScanUnits {
 
     /// The cost of executing the scan, in rows that are added to a result.
     #[must_use]
-    pub fn cost(&self, output: &Output) -> u64 {
+    pub fn cost(&self, output: &ScanOutput) -> u64 {
         match output {
-            Output::Aggregates { calls, .. } => {
-                let is_slow = |call: &Aggregate| !call.function.is_running();
-                let times = 1 + SLOWER * u64::from(calls.iter().any(is_slow));
-                self.rows * times * self.layout.fields.len().max(1) as u64 / AGGREGATED_VALUES
+            ScanOutput::Aggregates { calls, .. } => {
+                let is_slow = |call: &AggregateCall| !call.function.has_constant_state();
+                let factor = 1 + SLOW_AGGREGATE_FACTOR * u64::from(calls.iter().any(is_slow));
+                self.rows * factor * self.layout.fields.len().max(1) as u64 / VALUES_PER_COST_UNIT
             }
-            Output::Rows { .. } => self.rows,
+            ScanOutput::Rows { .. } => self.rows,
         }
     }
 
     /// The end of each series that contains every requested value.
     #[must_use]
-    pub fn end(&self) -> Option<End> {
+    pub fn end(&self) -> Option<SeriesEnd> {
         self.end
     }
 
     /// The rows of each group that are read if its other rows are not needed.
     #[must_use]
-    pub fn nearest(&self) -> Option<Nearest> {
-        self.nearest
+    pub fn limit_scan(&self) -> Option<LimitScan> {
+        self.limit_scan
     }
 
     /// Returns true if rows must be read to filter them.
@@ -200,41 +202,51 @@ impl ScanUnits {
             return Ok(vec![Arc::new(rows)]);
         }
         let columns = self.layout.column_ids();
-        let read = match unit {
+        let row_sets = match unit {
             ScanUnit::Slice(slice) => vec![self.view.merge_slice(*slice, &columns)?.into()],
-            ScanUnit::File(unit) => vec![self.file_part(unit, &columns)?],
+            ScanUnit::File(unit) => vec![self.read_file_part(unit, &columns)?],
             ScanUnit::Merge(unit) => {
-                let read = self.view.read_merge_part(unit, &columns)?;
-                read.into_iter().map(Arc::new).collect()
+                let row_sets = self.view.read_merge_part(unit, &columns)?;
+                row_sets.into_iter().map(Arc::new).collect()
             }
-            ScanUnit::Run(unit) => vec![Arc::new(self.run_part(unit, &columns))],
+            ScanUnit::Run(unit) => vec![Arc::new(self.read_run_part(unit, &columns))],
         };
-        let counted = read.into_iter().map(|rows| self.counted(rows, budget));
-        counted.collect()
+        let filtered = row_sets
+            .into_iter()
+            .map(|rows| self.count_and_filter(rows, budget));
+        filtered.collect()
     }
 
-    fn counted(&self, rows: Arc<Rows>, budget: &ScanBudget) -> Result<Arc<Rows>, QueryError> {
+    fn count_and_filter(
+        &self,
+        rows: Arc<Rows>,
+        budget: &ScanBudget,
+    ) -> Result<Arc<Rows>, QueryError> {
         budget.add(rows.len() as u64, rows.data_bytes() as u64);
-        Ok(self.filtered(rows)?)
+        Ok(self.apply_filter(rows)?)
     }
 
     /// Reads a time slice of the view, or of some of its series.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
-    pub fn slice(
+    pub fn read_slice(
         &self,
         view: &ReadView,
         slice: (i64, i64),
         budget: &ScanBudget,
     ) -> Result<Arc<Rows>, QueryError> {
         let rows = view.merge_slice(slice, &self.layout.column_ids())?;
-        self.counted(Arc::new(rows), budget)
+        self.count_and_filter(Arc::new(rows), budget)
     }
 
-    fn file_part(&self, unit: &FilePart, columns: &[ColumnId]) -> Result<Arc<Rows>, QueryError> {
+    fn read_file_part(
+        &self,
+        unit: &FilePart,
+        columns: &[ColumnId],
+    ) -> Result<Arc<Rows>, QueryError> {
         if let Some(end) = self.end
-            && let Some(rows) = ends::of_file(&self.view, unit, end, columns)?
+            && let Some(rows) = first_last::read_file_ends(&self.view, unit, end, columns)?
         {
             return Ok(Arc::new(rows));
         }
@@ -245,8 +257,10 @@ impl ScanUnits {
         }))
     }
 
-    fn run_part(&self, unit: &RunPart, columns: &[ColumnId]) -> Rows {
-        let ends = self.end.and_then(|end| ends::of_run(unit, end, columns));
+    fn read_run_part(&self, unit: &RunPart, columns: &[ColumnId]) -> Rows {
+        let ends = self
+            .end
+            .and_then(|end| first_last::read_run_ends(unit, end, columns));
         ends.unwrap_or_else(|| unit.read(columns))
     }
 
@@ -259,13 +273,13 @@ impl ScanUnits {
         }
     }
 
-    fn filtered(&self, rows: Arc<Rows>) -> Result<Arc<Rows>, StorageError> {
+    fn apply_filter(&self, rows: Arc<Rows>) -> Result<Arc<Rows>, StorageError> {
         let Some(filter) = &self.filter else {
             return Ok(rows);
         };
         let mask = filter.mask(&rows, &self.view, &self.layout);
         Ok(match mask.count_set_bits() < rows.len() {
-            true => Arc::new(rows.take(&places_of(&mask), None)),
+            true => Arc::new(rows.take(&set_indices(&mask), None)),
             false => rows,
         })
     }
@@ -276,35 +290,35 @@ impl ScanUnits {
 ///
 /// # Errors
 /// The first error of any unit, or that of a stopped query.
-pub fn for_each<T: Send>(
+pub fn map_units<T: Send>(
     list: &[ScanUnit],
     threads: usize,
     context: &QueryContext,
     work: impl Fn(&ScanUnit) -> Result<T, QueryError> + Sync,
 ) -> Result<Vec<T>, QueryError> {
-    let one = |unit: &ScanUnit| {
+    let run_unit = |unit: &ScanUnit| {
         context.check()?;
         work(unit)
     };
     let threads = threads.min(list.len());
     if threads <= 1 {
-        return list.iter().map(one).collect();
+        return list.iter().map(run_unit).collect();
     }
     let next = AtomicUsize::new(0);
-    let done: Mutex<Vec<(usize, Result<T, QueryError>)>> = Mutex::new(Vec::new());
+    let results: Mutex<Vec<(usize, Result<T, QueryError>)>> = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
                 long_work::seek_idle_processor();
                 long_work::begin();
                 loop {
-                    let at = next.fetch_add(1, Ordering::Relaxed);
-                    let Some(unit) = list.get(at) else {
+                    let index = next.fetch_add(1, Ordering::Relaxed);
+                    let Some(unit) = list.get(index) else {
                         return;
                     };
-                    let result = one(unit);
+                    let result = run_unit(unit);
                     let failed = result.is_err();
-                    done.lock().push((at, result));
+                    results.lock().push((index, result));
                     if failed {
                         next.store(list.len(), Ordering::Relaxed);
                     }
@@ -312,12 +326,12 @@ pub fn for_each<T: Send>(
             });
         }
     });
-    let mut done = done.into_inner();
-    done.sort_by_key(|(at, _)| *at);
-    done.into_iter().map(|(_, result)| result).collect()
+    let mut results = results.into_inner();
+    results.sort_by_key(|(index, _)| *index);
+    results.into_iter().map(|(_, result)| result).collect()
 }
 
 /// Returns true if a row has a value in one of the columns.
-pub fn has_any(columns: &[arrow_array::ArrayRef], row: usize) -> bool {
+pub fn has_any_value(columns: &[arrow_array::ArrayRef], row: usize) -> bool {
     columns.iter().any(|column| !column.is_null(row))
 }

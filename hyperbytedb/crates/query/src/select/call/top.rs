@@ -5,62 +5,70 @@ use std::sync::Arc;
 
 use influxql::ast::DataType;
 
-use super::{Group, Grouping, Groups, Leaf, pushed, scanned};
-use crate::aggregate::Function;
-use crate::blocks::{Block, GroupKey, Peeked, joined};
+use super::{GroupStream, GroupValues, Grouping, LeafCall, from_rows, pushdown};
+use crate::aggregate::ReduceFunction;
+use crate::blocks::{Block, GroupKey, PeekableBlocks, merge_group};
 use crate::error::QueryError;
-use crate::plan::Select;
-use crate::select::source::{ScanContext, Want, tag_column};
+use crate::plan::SelectPlan;
+use crate::select::source::{ColumnRequest, ScanContext, tag_column};
 
 /// Returns true if the companions of a leaf are exactly the tags that keep its values apart. The best point of each
 /// combination of the tags is then sufficient.
-pub(super) fn is_pushable(select: &Select, leaf: &Leaf, aux: &[Want]) -> bool {
-    let Function::Top { by: Some(by), .. } = &leaf.function else {
+pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall, aux: &[ColumnRequest]) -> bool {
+    let ReduceFunction::Top {
+        by_columns: Some(by_columns),
+        ..
+    } = &leaf.function
+    else {
         return false;
     };
-    let keeps_apart = |(place, want): (usize, &Want)| {
-        want.data_type == Some(DataType::Tag) && by.contains(&place)
+    let is_grouping_tag = |(index, column): (usize, &ColumnRequest)| {
+        column.data_type == Some(DataType::Tag) && by_columns.contains(&index)
     };
-    aux.iter().enumerate().all(keeps_apart)
-        && pushed::has_single_tables(select)
-        && pushed::is_pushable(select, leaf)
+    aux.iter().enumerate().all(is_grouping_tag)
+        && pushdown::has_single_tables(select)
+        && pushdown::is_pushable(select, leaf)
 }
 
 /// Computes the leaf from groups that are divided further by its tags.
-pub(super) fn groups<'a>(
-    select: &Select,
-    leaf: &Leaf,
-    aux: &[Want],
+pub(super) fn compute_groups<'a>(
+    select: &SelectPlan,
+    leaf: &LeafCall,
+    aux: &[ColumnRequest],
     grouping: &Grouping,
     scans: &ScanContext<'a>,
-) -> Result<Groups<'a>, QueryError> {
-    let own = grouping.dimensions.len();
+) -> Result<GroupStream<'a>, QueryError> {
+    let outer_dimensions = grouping.dimensions.len();
     // The statement's own dimensions come first, so that its groups stay adjacent.
-    let mut finer = Grouping {
+    let mut finer_grouping = Grouping {
         groups: None,
         ..grouping.clone()
     };
-    let mut places = Vec::new();
-    for want in aux {
-        let place = finer.dimensions.iter().position(|key| *key == want.name);
-        places.push(place.unwrap_or(finer.dimensions.len()));
-        if place.is_none() {
-            finer.dimensions.push(want.name.clone());
+    let mut tag_indices = Vec::new();
+    for column in aux {
+        let index = finer_grouping
+            .dimensions
+            .iter()
+            .position(|key| *key == column.name);
+        tag_indices.push(index.unwrap_or(finer_grouping.dimensions.len()));
+        if index.is_none() {
+            finer_grouping.dimensions.push(column.name.clone());
         }
     }
-    let points = pushed::groups(select, &[leaf], &finer, scans)?;
-    let points = points.map(move |group| Ok(block_of(&group?, own, &places)));
-    let mut points = Peeked::new(Box::new(points));
+    let points = pushdown::compute_groups(select, &[leaf], &finer_grouping, scans)?;
+    let points =
+        points.map(move |group| Ok(group_to_block(&group?, outer_dimensions, &tag_indices)));
+    let mut points = PeekableBlocks::new(Box::new(points));
     let (ascending, budget) = (grouping.ascending, scans.budget.clone());
-    let of_group = std::iter::from_fn(move || {
-        let key = points.key().transpose()?;
+    let group_blocks = std::iter::from_fn(move || {
+        let key = points.peek_key().transpose()?;
         let points = std::slice::from_mut(&mut points);
-        Some(key.and_then(|key| joined(points, &[0], &key, ascending, &budget)))
+        Some(key.and_then(|key| merge_group(points, &[0], &key, ascending, &budget)))
     });
     let inputs = vec![(leaf.clone(), 0)];
     let aux = (1..=aux.len()).collect();
-    Ok(scanned::reduced(
-        Box::new(of_group),
+    Ok(from_rows::reduce_groups(
+        Box::new(group_blocks),
         inputs,
         aux,
         grouping,
@@ -70,16 +78,16 @@ pub(super) fn groups<'a>(
 
 /// Converts the points of a finer group to rows of the statement's group: the value, then the tags at `tag_indices`
 /// of the finer group's key.
-fn block_of(group: &Group, own: usize, places: &[usize]) -> Block {
+fn group_to_block(group: &GroupValues, outer_dimensions: usize, tag_indices: &[usize]) -> Block {
     let GroupKey { name, values } = &*group.key;
     let series = &group.leaves[0];
-    let tag = |place: &usize| tag_column(&values[*place], series.times.len());
+    let tag = |index: &usize| tag_column(&values[*index], series.times.len());
     let mut columns = vec![series.values.clone()];
-    columns.extend(places.iter().map(tag));
+    columns.extend(tag_indices.iter().map(tag));
     Block {
         key: Arc::new(GroupKey {
             name: name.clone(),
-            values: values[..own].to_vec(),
+            values: values[..outer_dimensions].to_vec(),
         }),
         times: series.times.clone().into(),
         columns,

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use chdb::Pool;
 use metrics::{counter, gauge as level};
 use metrics_exporter_prometheus::PrometheusHandle;
-use storage::{Contents, Engine, EngineStatus};
+use storage::{ContentStats, Engine, EngineStatus};
 
 use crate::monitor::statistics::resident_bytes;
 use crate::monitor::{Diagnostics, Statistics};
-use crate::statement_summary::Statements;
+use crate::statement_summary::StatementRecorder;
 
 /// The names of the metrics that are read at scrape time.
-pub(super) mod gauge {
+pub(super) mod names {
     pub const INFO: &str = "hyperbytedb_info";
     pub const UPTIME: &str = "hyperbytedb_uptime_seconds";
     pub const RESIDENT: &str = "hyperbytedb_memory_resident_bytes";
@@ -35,17 +35,17 @@ pub(super) mod gauge {
     pub const MEMTABLE: &str = "hyperbytedb_memtable_bytes";
     pub const MEMTABLE_MAX: &str = "hyperbytedb_memtable_limit_bytes";
     pub const FLUSHING: &str = "hyperbytedb_flush_running";
-    pub const MERGING: &str = "hyperbytedb_compaction_running";
-    pub const FILES_DAMAGED: &str = "hyperbytedb_files_damaged";
-    pub const LOG_ENTRIES_LOST: &str = "hyperbytedb_wal_entries_lost";
+    pub const COMPACTIONS_RUNNING: &str = "hyperbytedb_compaction_running";
+    pub const FILES_CORRUPT: &str = "hyperbytedb_files_damaged";
+    pub const WAL_ENTRIES_LOST: &str = "hyperbytedb_wal_entries_lost";
     pub const FILES_ORPHANED: &str = "hyperbytedb_files_orphaned";
-    pub const CLOCK_DOUBTED: &str = "hyperbytedb_clock_doubted";
+    pub const CLOCK_SUSPECT: &str = "hyperbytedb_clock_doubted";
     pub const FILES: &str = "hyperbytedb_parquet_files";
     pub const FILE_BYTES: &str = "hyperbytedb_parquet_bytes";
     pub const DATABASES: &str = "hyperbytedb_databases";
     pub const MEASUREMENTS: &str = "hyperbytedb_measurements";
     pub const SERIES: &str = "hyperbytedb_series";
-    pub const SERIES_OF_ONE: &str = "hyperbytedb_series_of_one_database";
+    pub const LARGEST_DATABASE_SERIES: &str = "hyperbytedb_series_of_one_database";
     pub const SERIES_MAX: &str = "hyperbytedb_series_of_one_database_limit";
     pub const TOMBSTONES: &str = "hyperbytedb_tombstones";
     pub const TOMBSTONE_FILES: &str = "hyperbytedb_tombstone_files";
@@ -90,12 +90,12 @@ pub struct QueryLoad {
 
 /// The sources of these metrics.
 #[derive(Clone)]
-pub struct Sources {
+pub struct MetricSources {
     pub engine: Arc<Engine>,
     pub pool: Arc<Pool>,
     /// Returns the current load of queries.
     pub query_load: Arc<dyn Fn() -> QueryLoad + Send + Sync>,
-    pub statements: Arc<Statements>,
+    pub statements: Arc<StatementRecorder>,
     pub statistics: Arc<Statistics>,
     pub diagnostics: Arc<Diagnostics>,
     pub node_id: u64,
@@ -107,139 +107,148 @@ pub struct Sources {
 
 /// Answers scrapes.
 #[derive(Clone)]
-pub struct Scrape {
+pub struct ScrapeHandler {
     handle: PrometheusHandle,
-    sources: Sources,
+    sources: MetricSources,
 }
 
-impl Scrape {
+impl ScrapeHandler {
     #[must_use]
-    pub fn new(handle: PrometheusHandle, sources: Sources) -> Self {
+    pub fn new(handle: PrometheusHandle, sources: MetricSources) -> Self {
         Self { handle, sources }
     }
 
     /// All metrics in Prometheus' text format, version 0.0.4. Needs no permit and no other thread, and waits for locks
     /// for a few milliseconds at most.
     #[must_use]
-    pub fn text(&self) -> String {
+    pub fn render(&self) -> String {
         let sources = &self.sources;
-        process(sources);
-        counters(&sources.statistics);
-        engine(&sources.engine.status());
-        queries(sources);
+        update_process_metrics(sources);
+        update_counters(&sources.statistics);
+        update_engine_metrics(&sources.engine.status());
+        update_query_metrics(sources);
         self.handle.render()
     }
 }
 
-fn process(sources: &Sources) {
+fn update_process_metrics(sources: &MetricSources) {
     let labels = [
         ("version", env!("CARGO_PKG_VERSION").to_string()),
         ("node_id", sources.node_id.to_string()),
     ];
-    level!(gauge::INFO, &labels).set(1.0);
-    set(gauge::UPTIME, sources.diagnostics.uptime_seconds());
-    set(gauge::RESIDENT, resident_bytes());
+    level!(names::INFO, &labels).set(1.0);
+    set_gauge(names::UPTIME, sources.diagnostics.uptime_seconds());
+    set_gauge(names::RESIDENT, resident_bytes());
     for (disk, directory) in &sources.disks {
         // If a directory is gone, its last value stays. Failing writes reveal the problem.
-        if let Ok(found) = rustix::fs::statvfs(directory) {
-            let free = found.f_bavail.saturating_mul(found.f_frsize);
-            level!(gauge::DISK_FREE, "disk" => *disk).set(free as f64);
+        if let Ok(stats) = rustix::fs::statvfs(directory) {
+            let free = stats.f_bavail.saturating_mul(stats.f_frsize);
+            level!(names::DISK_FREE, "disk" => *disk).set(free as f64);
         }
     }
-    set(gauge::DISK_FREE_MIN, sources.disk_free_bytes_min);
+    set_gauge(names::DISK_FREE_MIN, sources.disk_free_bytes_min);
 }
 
-fn counters(s: &Statistics) {
+fn update_counters(stats: &Statistics) {
     for (name, value) in [
-        (gauge::WRITE_REQUESTS, &s.write_requests),
-        (gauge::WRITE_ERRORS, &s.writes_failed),
-        (gauge::POINTS, &s.points_written),
-        (gauge::POINTS_DROPPED, &s.points_dropped),
-        (gauge::PROMETHEUS_WRITES, &s.prometheus_writes),
-        (gauge::PROMETHEUS_READS, &s.prometheus_reads),
-        (gauge::QUERY_REQUESTS, &s.query_requests),
-        (gauge::CQ_ERRORS, &s.continuous_failed),
-        (gauge::CQ_SKIPPED, &s.continuous_skipped),
-        (gauge::SUBSCRIPTION_POINTS, &s.subscriptions.points_written),
-        (gauge::SUBSCRIPTION_LOST, &s.subscriptions.points_lost),
-        (gauge::SUBSCRIPTION_FAILURES, &s.subscriptions.failures),
-        (gauge::UDP_BYTES, &s.udp.bytes_received),
-        (gauge::UDP_POINTS, &s.udp.points_received),
-        (gauge::UDP_DROPPED, &s.udp.points_dropped),
+        (names::WRITE_REQUESTS, &stats.write_requests),
+        (names::WRITE_ERRORS, &stats.writes_failed),
+        (names::POINTS, &stats.points_written),
+        (names::POINTS_DROPPED, &stats.points_dropped),
+        (names::PROMETHEUS_WRITES, &stats.prometheus_writes),
+        (names::PROMETHEUS_READS, &stats.prometheus_reads),
+        (names::QUERY_REQUESTS, &stats.query_requests),
+        (names::CQ_ERRORS, &stats.continuous_failed),
+        (names::CQ_SKIPPED, &stats.continuous_skipped),
+        (
+            names::SUBSCRIPTION_POINTS,
+            &stats.subscriptions.points_written,
+        ),
+        (names::SUBSCRIPTION_LOST, &stats.subscriptions.points_lost),
+        (names::SUBSCRIPTION_FAILURES, &stats.subscriptions.failures),
+        (names::UDP_BYTES, &stats.udp.bytes_received),
+        (names::UDP_POINTS, &stats.udp.points_received),
+        (names::UDP_DROPPED, &stats.udp.points_dropped),
     ] {
         counter!(name).absolute(value.get());
     }
-    let runs = s.continuous_succeeded.get() + s.continuous_failed.get();
-    counter!(gauge::CQ_RUNS).absolute(runs);
-    set(gauge::CQ_RUNNING, s.continuous_running.get());
-    level!(gauge::CQ_LAG).set(s.continuous_lag_ns.get() as f64 / 1e9);
-    set(gauge::UDP_WAITING, s.udp.batches_waiting.get());
+    let runs = stats.continuous_succeeded.get() + stats.continuous_failed.get();
+    counter!(names::CQ_RUNS).absolute(runs);
+    set_gauge(names::CQ_RUNNING, stats.continuous_running.get());
+    level!(names::CQ_LAG).set(stats.continuous_lag_ns.get() as f64 / 1e9);
+    set_gauge(names::UDP_WAITING, stats.udp.batches_waiting.get());
 }
 
-fn engine(status: &EngineStatus) {
-    set(gauge::HEALTHY, u64::from(!status.flush_failed));
-    set(gauge::MEMTABLE, status.unflushed_bytes as u64);
-    set(gauge::MEMTABLE_MAX, status.unflushed_bytes_max as u64);
-    set(gauge::COMMITS_WAITING, status.commits_waiting as u64);
-    set(
-        gauge::COMMITS_WAITING_MAX,
+fn update_engine_metrics(status: &EngineStatus) {
+    set_gauge(names::HEALTHY, u64::from(!status.flush_failed));
+    set_gauge(names::MEMTABLE, status.unflushed_bytes as u64);
+    set_gauge(names::MEMTABLE_MAX, status.unflushed_bytes_max as u64);
+    set_gauge(names::COMMITS_WAITING, status.commits_waiting as u64);
+    set_gauge(
+        names::COMMITS_WAITING_MAX,
         status.commits_waiting_max as u64,
     );
-    set(gauge::FLUSHING, u64::from(status.flushing));
-    set(gauge::MERGING, status.merging as u64);
-    set(gauge::FILES_DAMAGED, status.files_damaged as u64);
-    set(gauge::LOG_ENTRIES_LOST, status.log_entries_lost);
-    set(gauge::FILES_ORPHANED, status.files_orphaned as u64);
-    set(gauge::CLOCK_DOUBTED, u64::from(status.clock_doubted));
-    set(gauge::SERIES_MAX, status.series_max as u64);
-    set(gauge::FOOTERS, status.footers as u64);
-    set(gauge::FOOTER_BYTES_MAX, status.footer_bytes_max as u64);
-    set(gauge::FOOTER_BYTES, status.footer_bytes as u64);
+    set_gauge(names::FLUSHING, u64::from(status.flushing));
+    set_gauge(
+        names::COMPACTIONS_RUNNING,
+        status.running_compactions as u64,
+    );
+    set_gauge(names::FILES_CORRUPT, status.corrupt_files as u64);
+    set_gauge(names::WAL_ENTRIES_LOST, status.wal_entries_lost);
+    set_gauge(names::FILES_ORPHANED, status.orphaned_files as u64);
+    set_gauge(names::CLOCK_SUSPECT, u64::from(status.clock_suspect));
+    set_gauge(names::SERIES_MAX, status.series_max as u64);
+    set_gauge(names::FOOTERS, status.footers as u64);
+    set_gauge(names::FOOTER_BYTES_MAX, status.footer_bytes_max as u64);
+    set_gauge(names::FOOTER_BYTES, status.footer_bytes as u64);
     let pages = status.page_cache;
-    set(gauge::PAGE_BYTES_MAX, pages.bytes_max);
-    set(gauge::PAGE_BYTES, pages.bytes);
-    counter!(gauge::PAGE_HITS).absolute(pages.hits);
-    counter!(gauge::PAGE_MISSES).absolute(pages.misses);
+    set_gauge(names::PAGE_BYTES_MAX, pages.bytes_max);
+    set_gauge(names::PAGE_BYTES, pages.bytes);
+    counter!(names::PAGE_HITS).absolute(pages.hits);
+    counter!(names::PAGE_MISSES).absolute(pages.misses);
     if let Some(positions) = status.positions {
-        set(gauge::WAL_LAST, positions.visible);
-        set(gauge::WAL_FLUSHED, positions.flushed);
+        set_gauge(names::WAL_LAST, positions.visible);
+        set_gauge(names::WAL_FLUSHED, positions.flushed);
         let backlog = positions.visible.saturating_sub(positions.flushed);
-        set(gauge::WAL_BACKLOG, backlog);
+        set_gauge(names::WAL_BACKLOG, backlog);
     }
     if let Some(contents) = &status.contents {
-        held(contents);
+        update_data_metrics(contents);
     }
 }
 
-fn held(contents: &Contents) {
-    set(gauge::DATABASES, contents.databases as u64);
-    set(gauge::MEASUREMENTS, contents.measurements as u64);
-    set(gauge::SERIES, contents.series);
-    set(gauge::SERIES_OF_ONE, contents.series_of_one_database);
-    set(gauge::FILES, contents.files);
-    set(gauge::FILE_BYTES, contents.file_bytes);
-    set(gauge::TOMBSTONES, contents.tombstones);
-    set(gauge::TOMBSTONE_FILES, contents.tombstone_files);
-    set(gauge::TOMBSTONE_BYTES, contents.tombstone_file_bytes);
+fn update_data_metrics(contents: &ContentStats) {
+    set_gauge(names::DATABASES, contents.databases as u64);
+    set_gauge(names::MEASUREMENTS, contents.measurements as u64);
+    set_gauge(names::SERIES, contents.series);
+    set_gauge(
+        names::LARGEST_DATABASE_SERIES,
+        contents.max_series_per_database,
+    );
+    set_gauge(names::FILES, contents.files);
+    set_gauge(names::FILE_BYTES, contents.file_bytes);
+    set_gauge(names::TOMBSTONES, contents.tombstones);
+    set_gauge(names::TOMBSTONE_FILES, contents.tombstone_files);
+    set_gauge(names::TOMBSTONE_BYTES, contents.tombstone_file_bytes);
 }
 
-fn queries(sources: &Sources) {
+fn update_query_metrics(sources: &MetricSources) {
     let load = (sources.query_load)();
-    set(gauge::QUERIES_RUNNING, load.running as u64);
-    set(gauge::QUERIES_MAX, load.running_max as u64);
-    set(gauge::QUERIES_WAITING, load.waiting as u64);
+    set_gauge(names::QUERIES_RUNNING, load.running as u64);
+    set_gauge(names::QUERIES_MAX, load.running_max as u64);
+    set_gauge(names::QUERIES_WAITING, load.waiting as u64);
     let pool = sources.pool.status();
-    set(gauge::CHDB_SIZE, pool.connections as u64);
-    set(gauge::CHDB_BUSY, pool.busy as u64);
-    set(gauge::CHDB_WAITING, pool.waiting as u64);
+    set_gauge(names::CHDB_SIZE, pool.connections as u64);
+    set_gauge(names::CHDB_BUSY, pool.busy as u64);
+    set_gauge(names::CHDB_WAITING, pool.waiting as u64);
     let (entries, limit) = match sources.statements.entries() {
-        Some(entries) => (entries.len(), entries.len_max()),
+        Some(entries) => (entries.len(), entries.capacity()),
         None => (0, 0),
     };
-    set(gauge::STATEMENTS, entries as u64);
-    set(gauge::STATEMENTS_MAX, limit as u64);
+    set_gauge(names::STATEMENTS, entries as u64);
+    set_gauge(names::STATEMENTS_MAX, limit as u64);
 }
 
-fn set(name: &'static str, value: u64) {
+fn set_gauge(name: &'static str, value: u64) {
     level!(name).set(value as f64);
 }

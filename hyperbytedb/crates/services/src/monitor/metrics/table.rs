@@ -6,13 +6,13 @@ use http_server::layers::names as layers;
 use http_server::server;
 use storage::metrics as engine;
 
-use super::scrape::gauge;
+use super::scrape::names;
 use super::{WRITE_BYTES, WRITE_SECONDS};
 use crate::statement_summary::metrics as summary;
 
 /// The type of a metric. A histogram has the upper bounds of its buckets.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Kind {
+pub enum MetricKind {
     Counter,
     Gauge,
     Histogram(&'static [f64]),
@@ -21,39 +21,39 @@ pub enum Kind {
 #[derive(Debug, Clone, Copy)]
 pub struct Metric {
     pub name: &'static str,
-    pub kind: Kind,
+    pub kind: MetricKind,
     pub labels: &'static [&'static str],
     pub help: &'static str,
 }
 
 /// Buckets for the duration of requests and statements.
-const SECONDS: &[f64] = &[
+const REQUEST_SECONDS_BUCKETS: &[f64] = &[
     0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0,
 ];
 /// Buckets for the duration of an fsync.
-const SYNC_SECONDS: &[f64] = &[
+const SYNC_SECONDS_BUCKETS: &[f64] = &[
     0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0,
 ];
 /// Buckets for the duration of background work.
-const LONG_SECONDS: &[f64] = &[
+const BACKGROUND_SECONDS_BUCKETS: &[f64] = &[
     0.01, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0,
 ];
-const BYTES: &[f64] = &[
+const BYTES_BUCKETS: &[f64] = &[
     100.0, 1e3, 1e4, 5e4, 1e5, 2.5e5, 5e5, 1e6, 2.5e6, 5e6, 1e7, 2.5e7,
 ];
-const ENTRIES: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0];
+const ENTRIES_BUCKETS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0];
 
 const fn counter(name: &'static str, help: &'static str) -> Metric {
-    metric(name, Kind::Counter, &[], help)
+    metric(name, MetricKind::Counter, &[], help)
 }
 
-const fn level(name: &'static str, help: &'static str) -> Metric {
-    metric(name, Kind::Gauge, &[], help)
+const fn gauge(name: &'static str, help: &'static str) -> Metric {
+    metric(name, MetricKind::Gauge, &[], help)
 }
 
 const fn metric(
     name: &'static str,
-    kind: Kind,
+    kind: MetricKind,
     labels: &'static [&'static str],
     help: &'static str,
 ) -> Metric {
@@ -66,106 +66,106 @@ const fn metric(
 }
 
 /// All metrics, in the order of the documentation.
-pub const TABLE: &[Metric] = &[
+pub const METRICS: &[Metric] = &[
     metric(
-        gauge::INFO,
-        Kind::Gauge,
+        names::INFO,
+        MetricKind::Gauge,
         &["version", "node_id"],
         "Always 1. The labels contain the version and the node ID.",
     ),
-    level(gauge::UPTIME, "Seconds since the process started."),
-    level(gauge::RESIDENT, "Resident memory of the process in bytes."),
-    level(
-        gauge::HEALTHY,
+    gauge(names::UPTIME, "Seconds since the process started."),
+    gauge(names::RESIDENT, "Resident memory of the process in bytes."),
+    gauge(
+        names::HEALTHY,
         "1 if the node is healthy, 0 if its most recent flush failed.",
     ),
     metric(
-        gauge::DISK_FREE,
-        Kind::Gauge,
+        names::DISK_FREE,
+        MetricKind::Gauge,
         &["disk"],
         "Free bytes on the disks of storage.data_dir, storage.wal_dir and storage.meta_dir. disk: data, wal, meta.",
     ),
-    level(
-        gauge::DISK_FREE_MIN,
+    gauge(
+        names::DISK_FREE_MIN,
         "Minimum free bytes on these disks (storage.disk_min_free_mb). Below it, writes are rejected.",
     ),
-    level(
+    gauge(
         server::CERTIFICATE_EXPIRES,
         "Expiry time of the certificate in server.tls_cert_path as a Unix timestamp in seconds. 0 without TLS.",
     ),
-    level(
+    gauge(
         server::BACKUP_TAKEN,
         "Time of the last completed backup since the process started, as a Unix timestamp in \
          seconds. 0 if there is none.",
     ),
     metric(
         layers::HTTP_REQUESTS,
-        Kind::Counter,
+        MetricKind::Counter,
         &["route", "method", "status"],
         "Completed HTTP requests. route: the path, or `other` if it is unknown. status: 2xx, 4xx, 5xx and so on.",
     ),
     metric(
         layers::HTTP_SECONDS,
-        Kind::Histogram(SECONDS),
+        MetricKind::Histogram(REQUEST_SECONDS_BUCKETS),
         &["route"],
         "Seconds from a request until its response headers are sent. Excludes the time to stream a large result.",
     ),
-    level(layers::HTTP_IN_FLIGHT, "HTTP requests in progress."),
-    level(
-        layers::HTTP_RUNNING_MAX,
+    gauge(layers::HTTP_IN_FLIGHT, "HTTP requests in progress."),
+    gauge(
+        layers::HTTP_REQUESTS_LIMIT,
         "Maximum number of concurrent HTTP requests. Applies separately to writes and to all other requests.",
     ),
-    level(
+    gauge(
         layers::HTTP_WAITING,
         "HTTP requests queued because the concurrency limit is reached.",
     ),
     metric(
-        layers::HTTP_REFUSED,
-        Kind::Counter,
+        layers::HTTP_REJECTED,
+        MetricKind::Counter,
         &["reason"],
         "Requests rejected by a limit or a check before they had any effect. reason: credentials, privileges, origin, \
          rate_limit, overloaded, body_too_large, body_too_slow, body_memory, body_broken, head, head_too_slow. The \
          reason timeout is an exception: the outcome of these requests is unknown.",
     ),
-    level(layers::BODY_BYTES, "Bytes of request bodies in memory."),
-    level(
-        layers::BODY_BYTES_MAX,
+    gauge(layers::BODY_BYTES, "Bytes of request bodies in memory."),
+    gauge(
+        layers::BODY_LIMIT_BYTES,
         "Maximum bytes of request bodies in memory.",
     ),
-    level(server::CONNECTIONS, "Open connections."),
-    level(
+    gauge(server::CONNECTIONS, "Open connections."),
+    gauge(
         server::CONNECTIONS_MAX,
         "Maximum number of open connections.",
     ),
     counter(
-        gauge::WRITE_REQUESTS,
+        names::WRITE_REQUESTS,
         "Requests to /write and /api/v2/write.",
     ),
-    counter(gauge::WRITE_ERRORS, "Writes that failed completely."),
-    counter(gauge::POINTS, "Points stored."),
+    counter(names::WRITE_ERRORS, "Writes that failed completely."),
+    counter(names::POINTS, "Points stored."),
     counter(
-        gauge::POINTS_DROPPED,
+        names::POINTS_DROPPED,
         "Points rejected because they are outside their retention policy, have a field type conflict, or exceed \
          a limit.",
     ),
     counter(
-        engine::WRITES_REFUSED,
+        engine::WRITES_REJECTED,
         "Writes rejected with 503 because the memtables could not be flushed fast enough.",
     ),
     metric(
         WRITE_BYTES,
-        Kind::Histogram(BYTES),
+        MetricKind::Histogram(BYTES_BUCKETS),
         &[],
         "Uncompressed size of a write request's body in bytes.",
     ),
     metric(
         WRITE_SECONDS,
-        Kind::Histogram(SECONDS),
+        MetricKind::Histogram(REQUEST_SECONDS_BUCKETS),
         &[],
         "Duration of a write in seconds: decoding, waiting for the WAL, and making the points visible.",
     ),
-    counter(gauge::PROMETHEUS_WRITES, "Requests to /api/v1/prom/write."),
-    counter(gauge::PROMETHEUS_READS, "Requests to /api/v1/prom/read."),
+    counter(names::PROMETHEUS_WRITES, "Requests to /api/v1/prom/write."),
+    counter(names::PROMETHEUS_READS, "Requests to /api/v1/prom/read."),
     counter(
         engine::WAL_APPENDS,
         "Entries appended to the WAL, one per write.",
@@ -177,39 +177,39 @@ pub const TABLE: &[Metric] = &[
     ),
     metric(
         engine::WAL_COMMIT_SECONDS,
-        Kind::Histogram(SYNC_SECONDS),
+        MetricKind::Histogram(SYNC_SECONDS_BUCKETS),
         &[],
         "Duration of a group commit in seconds: the append and, with wal.sync = \"always\", the fsync.",
     ),
     metric(
         engine::WAL_COMMIT_ENTRIES,
-        Kind::Histogram(ENTRIES),
+        MetricKind::Histogram(ENTRIES_BUCKETS),
         &[],
         "Writes per group commit.",
     ),
-    level(
-        gauge::WAL_LAST,
+    gauge(
+        names::WAL_LAST,
         "Sequence number of the last WAL entry. Its points are visible to queries.",
     ),
-    level(
-        gauge::WAL_FLUSHED,
+    gauge(
+        names::WAL_FLUSHED,
         "Sequence number of the last WAL entry that is completely flushed to data files.",
     ),
-    level(
-        gauge::WAL_BACKLOG,
+    gauge(
+        names::WAL_BACKLOG,
         "WAL entries that a restart would replay.",
     ),
-    level(gauge::COMMITS_WAITING, "Writes waiting for the WAL."),
-    level(
-        gauge::COMMITS_WAITING_MAX,
+    gauge(names::COMMITS_WAITING, "Writes waiting for the WAL."),
+    gauge(
+        names::COMMITS_WAITING_MAX,
         "Maximum number of writes that can wait for the WAL.",
     ),
-    level(
-        gauge::MEMTABLE,
+    gauge(
+        names::MEMTABLE,
         "Size of the memtables (unflushed points) in bytes.",
     ),
-    level(
-        gauge::MEMTABLE_MAX,
+    gauge(
+        names::MEMTABLE_MAX,
         "Memtable size in bytes at which writes stall and then fail with 503 (storage.cache_max_memory_mb).",
     ),
     counter(
@@ -222,7 +222,7 @@ pub const TABLE: &[Metric] = &[
     ),
     metric(
         engine::FLUSH_SECONDS,
-        Kind::Histogram(LONG_SECONDS),
+        MetricKind::Histogram(BACKGROUND_SECONDS_BUCKETS),
         &[],
         "Duration of a flush in seconds.",
     ),
@@ -230,7 +230,7 @@ pub const TABLE: &[Metric] = &[
         engine::FLUSH_POINTS,
         "Points flushed to files, after merging those with the same series and time.",
     ),
-    level(gauge::FLUSHING, "1 while a flush is running."),
+    gauge(names::FLUSHING, "1 while a flush is running."),
     counter(
         engine::VERSIONS_BEYOND_CLOCK,
         "Writes replicated from a peer whose clock is too far ahead of the cluster time.",
@@ -242,7 +242,7 @@ pub const TABLE: &[Metric] = &[
     ),
     metric(
         engine::COMPACTION_RUNS,
-        Kind::Counter,
+        MetricKind::Counter,
         &["kind"],
         "Compactions. kind: `tier` merges files of a day that still receives writes, `settle` is the final \
          compaction of an idle day, `absorb` merges late points, `widen` combines days with little data, `split` \
@@ -254,7 +254,7 @@ pub const TABLE: &[Metric] = &[
     ),
     metric(
         engine::COMPACTION_SECONDS,
-        Kind::Histogram(LONG_SECONDS),
+        MetricKind::Histogram(BACKGROUND_SECONDS_BUCKETS),
         &[],
         "Duration of a compaction in seconds.",
     ),
@@ -268,25 +268,25 @@ pub const TABLE: &[Metric] = &[
         "Bytes of output files written by compactions.",
     ),
     counter(engine::COMPACTION_FILES, "Files merged by compactions."),
-    level(
+    gauge(
         engine::COMPACTION_DEBT,
         "Compaction backlog: the number of files beyond one per partition (a day or a wider time range).",
     ),
-    level(gauge::MERGING, "Compactions in progress."),
-    level(
-        gauge::FILES_DAMAGED,
+    gauge(names::COMPACTIONS_RUNNING, "Compactions in progress."),
+    gauge(
+        names::FILES_CORRUPT,
         "Files that compaction could not read. They are skipped for an hour, and their paths are logged.",
     ),
-    level(
-        gauge::LOG_ENTRIES_LOST,
+    gauge(
+        names::WAL_ENTRIES_LOST,
         "WAL entries lost to corruption at the last startup.",
     ),
-    level(
-        gauge::FILES_ORPHANED,
+    gauge(
+        names::FILES_ORPHANED,
         "Data files that are not in the catalog. They are kept for three days as `*.orphan`.",
     ),
     counter(
-        engine::FILES_PUT_ASIDE,
+        engine::FILES_QUARANTINED,
         "Corrupt files that were quarantined. Anti-entropy restores their points from peers.",
     ),
     counter(
@@ -294,7 +294,7 @@ pub const TABLE: &[Metric] = &[
         "Bytes verified by the scrub, which checks each data file against its checksums once a week.",
     ),
     counter(
-        engine::FILES_DAMAGED,
+        engine::FILES_CORRUPT,
         "Corrupt or missing files detected at startup or by a query, a compaction or the scrub.",
     ),
     counter(
@@ -305,8 +305,8 @@ pub const TABLE: &[Metric] = &[
         engine::RETENTION_BYTES,
         "Bytes of files removed because all their points had expired.",
     ),
-    level(
-        gauge::CLOCK_DOUBTED,
+    gauge(
+        names::CLOCK_SUSPECT,
         "1 while retention enforcement is paused because the wall clock is far ahead of the expected time.",
     ),
     counter(
@@ -321,80 +321,80 @@ pub const TABLE: &[Metric] = &[
         mirror::FAILURES,
         "Failed attempts to update the S3 bucket. They are retried until they succeed.",
     ),
-    level(
+    gauge(
         mirror::FILES_WAITING,
         "Files waiting to be uploaded to the S3 bucket.",
     ),
-    level(
+    gauge(
         mirror::BYTES_WAITING,
         "Bytes of files waiting to be uploaded to the S3 bucket.",
     ),
-    level(gauge::FILES, "Data files (Parquet)."),
-    level(gauge::FILE_BYTES, "Total size of the data files in bytes."),
-    level(gauge::DATABASES, "Databases."),
-    level(
-        gauge::MEASUREMENTS,
+    gauge(names::FILES, "Data files (Parquet)."),
+    gauge(names::FILE_BYTES, "Total size of the data files in bytes."),
+    gauge(names::DATABASES, "Databases."),
+    gauge(
+        names::MEASUREMENTS,
         "Measurements, counted once for each retention policy in which they have points.",
     ),
-    level(
-        gauge::SERIES,
+    gauge(
+        names::SERIES,
         "Series, counted once for each retention policy in which they have points.",
     ),
-    level(
-        gauge::SERIES_OF_ONE,
+    gauge(
+        names::LARGEST_DATABASE_SERIES,
         "Number of series in the database with the highest cardinality.",
     ),
-    level(
-        gauge::SERIES_MAX,
+    gauge(
+        names::SERIES_MAX,
         "Maximum number of series in a database (cardinality.max_series_per_database). 0 = no limit.",
     ),
-    level(
-        gauge::TOMBSTONES,
+    gauge(
+        names::TOMBSTONES,
         "Tombstones: deletes that queries still have to apply.",
     ),
-    level(
-        gauge::TOMBSTONE_FILES,
+    gauge(
+        names::TOMBSTONE_FILES,
         "Files that may contain deleted points. Compactions remove these points.",
     ),
-    level(
-        gauge::TOMBSTONE_BYTES,
+    gauge(
+        names::TOMBSTONE_BYTES,
         "Bytes of files that may contain deleted points.",
     ),
-    level(gauge::FOOTERS, "Parquet footers in the cache."),
-    level(
-        gauge::FOOTER_BYTES_MAX,
+    gauge(names::FOOTERS, "Parquet footers in the cache."),
+    gauge(
+        names::FOOTER_BYTES_MAX,
         "Maximum size of the footer cache in bytes (query.footer_cache_mb).",
     ),
-    level(
-        gauge::FOOTER_BYTES,
+    gauge(
+        names::FOOTER_BYTES,
         "Approximate size of the footer cache in bytes.",
     ),
-    level(
-        gauge::PAGE_BYTES_MAX,
+    gauge(
+        names::PAGE_BYTES_MAX,
         "Maximum size of the page cache in bytes (query.page_cache_mb).",
     ),
-    level(gauge::PAGE_BYTES, "Size of the page cache in bytes."),
-    counter(gauge::PAGE_HITS, "Page cache hits."),
+    gauge(names::PAGE_BYTES, "Size of the page cache in bytes."),
+    counter(names::PAGE_HITS, "Page cache hits."),
     counter(
-        gauge::PAGE_MISSES,
+        names::PAGE_MISSES,
         "Page cache misses: pages that queries had to read from files.",
     ),
-    counter(gauge::QUERY_REQUESTS, "Requests to /query."),
+    counter(names::QUERY_REQUESTS, "Requests to /query."),
     metric(
         summary::QUERIES,
-        Kind::Counter,
+        MetricKind::Counter,
         &["statement"],
         "Statements executed. statement: the kind of statement, such as select or show_tag_values.",
     ),
     metric(
         summary::QUERY_ERRORS,
-        Kind::Counter,
+        MetricKind::Counter,
         &["statement"],
         "Statements that failed. statement: the kind of statement, or invalid if it could not be parsed.",
     ),
     metric(
         summary::QUERY_SECONDS,
-        Kind::Histogram(SECONDS),
+        MetricKind::Histogram(REQUEST_SECONDS_BUCKETS),
         &["statement"],
         "Duration of a statement in seconds, until its last row is encoded.",
     ),
@@ -403,77 +403,77 @@ pub const TABLE: &[Metric] = &[
         summary::QUERY_BYTES,
         "Bytes read by statements: decoded column bytes for the direct reader, file bytes for embedded ClickHouse.",
     ),
-    level(gauge::QUERIES_RUNNING, "Query requests in progress."),
-    level(
-        gauge::QUERIES_MAX,
+    gauge(names::QUERIES_RUNNING, "Query requests in progress."),
+    gauge(
+        names::QUERIES_MAX,
         "Maximum number of concurrent query requests (server.max_concurrent_queries).",
     ),
-    level(gauge::QUERIES_WAITING, "Query requests waiting to execute."),
-    level(
-        gauge::CHDB_SIZE,
+    gauge(names::QUERIES_WAITING, "Query requests waiting to execute."),
+    gauge(
+        names::CHDB_SIZE,
         "Connections to the embedded ClickHouse (chdb.pool_size).",
     ),
-    level(
-        gauge::CHDB_BUSY,
+    gauge(
+        names::CHDB_BUSY,
         "Connections to the embedded ClickHouse that are executing a scan.",
     ),
-    level(
-        gauge::CHDB_WAITING,
+    gauge(
+        names::CHDB_WAITING,
         "Scans waiting for a connection to the embedded ClickHouse.",
     ),
     metric(
         query::metrics::SCAN_SECONDS,
-        Kind::Histogram(SECONDS),
+        MetricKind::Histogram(REQUEST_SECONDS_BUCKETS),
         &[],
         "Duration of a scan in the embedded ClickHouse in seconds, including the wait for a connection and reading \
          the result.",
     ),
-    level(gauge::STATEMENTS, "Entries in the statement summary."),
-    level(
-        gauge::STATEMENTS_MAX,
+    gauge(names::STATEMENTS, "Entries in the statement summary."),
+    gauge(
+        names::STATEMENTS_MAX,
         "Maximum number of entries in the statement summary (statement_summary.max_entries).",
     ),
-    counter(gauge::CQ_RUNS, "Runs of continuous queries."),
-    counter(gauge::CQ_ERRORS, "Failed runs of continuous queries."),
+    counter(names::CQ_RUNS, "Runs of continuous queries."),
+    counter(names::CQ_ERRORS, "Failed runs of continuous queries."),
     counter(
-        gauge::CQ_SKIPPED,
+        names::CQ_SKIPPED,
         "Intervals that continuous queries skipped, because they are older than continuous_queries.catch_up_max or \
          their points no longer exist.",
     ),
-    level(gauge::CQ_RUNNING, "Continuous queries in progress."),
-    level(
-        gauge::CQ_LAG,
+    gauge(names::CQ_RUNNING, "Continuous queries in progress."),
+    gauge(
+        names::CQ_LAG,
         "Seconds since the end of the oldest interval that a continuous query has not computed yet. 0 on a node that \
          runs none.",
     ),
     counter(
-        gauge::SUBSCRIPTION_POINTS,
+        names::SUBSCRIPTION_POINTS,
         "Points delivered to subscription destinations.",
     ),
     counter(
-        gauge::SUBSCRIPTION_LOST,
+        names::SUBSCRIPTION_LOST,
         "Points not delivered to a subscription destination, because it rejected them or was unreachable for too \
          long.",
     ),
     counter(
-        gauge::SUBSCRIPTION_FAILURES,
+        names::SUBSCRIPTION_FAILURES,
         "Failed requests to subscription destinations.",
     ),
-    counter(gauge::UDP_BYTES, "Bytes received over UDP."),
-    counter(gauge::UDP_POINTS, "Points received over UDP."),
+    counter(names::UDP_BYTES, "Bytes received over UDP."),
+    counter(names::UDP_POINTS, "Points received over UDP."),
     counter(
-        gauge::UDP_DROPPED,
+        names::UDP_DROPPED,
         "Points received over UDP that were not stored.",
     ),
-    level(
-        gauge::UDP_WAITING,
+    gauge(
+        names::UDP_WAITING,
         "Batches received over UDP that are waiting to be written (at most udp.batch_pending).",
     ),
 ];
 
 /// The database's part of `docs/metrics.md`.
 #[must_use]
-pub fn document() -> String {
+pub fn render_documentation() -> String {
     let mut text = String::from(
         "# Metrics\n\n\
          `GET /metrics` returns metrics in the Prometheus text format (`[metrics]`: `enabled`, `require_auth`):\n\n\
@@ -487,11 +487,11 @@ pub fn document() -> String {
          that table and with the response of a node.\n\n\
          | Name | Type | Labels | Description |\n|---|---|---|---|\n",
     );
-    for metric in TABLE {
+    for metric in METRICS {
         let kind = match metric.kind {
-            Kind::Counter => "counter",
-            Kind::Gauge => "gauge",
-            Kind::Histogram(_) => "histogram",
+            MetricKind::Counter => "counter",
+            MetricKind::Gauge => "gauge",
+            MetricKind::Histogram(_) => "histogram",
         };
         let labels: Vec<String> = metric
             .labels
@@ -508,8 +508,8 @@ pub fn document() -> String {
         );
     }
     text.push_str("\n## Histogram buckets\n\n");
-    for metric in TABLE {
-        if let Kind::Histogram(buckets) = metric.kind {
+    for metric in METRICS {
+        if let MetricKind::Histogram(buckets) = metric.kind {
             let bounds: Vec<String> = buckets.iter().map(ToString::to_string).collect();
             let _written = writeln!(text, "- `{}`: {}", metric.name, bounds.join(", "));
         }
@@ -524,16 +524,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_follow_the_rules_of_prometheus() {
-        let names: BTreeSet<&str> = TABLE.iter().map(|metric| metric.name).collect();
-        assert_eq!(names.len(), TABLE.len(), "duplicate metric name");
-        for metric in TABLE {
+    fn names_follow_prometheus_conventions() {
+        let names: BTreeSet<&str> = METRICS.iter().map(|metric| metric.name).collect();
+        assert_eq!(names.len(), METRICS.len(), "duplicate metric name");
+        for metric in METRICS {
             let name = metric.name;
             assert!(name.starts_with("hyperbytedb_"), "{name}");
             let total = name.ends_with("_total");
-            assert_eq!(total, metric.kind == Kind::Counter, "{name}");
+            assert_eq!(total, metric.kind == MetricKind::Counter, "{name}");
             assert!(metric.help.ends_with('.'), "{name}");
-            if let Kind::Histogram(buckets) = metric.kind {
+            if let MetricKind::Histogram(buckets) = metric.kind {
                 assert!(buckets.is_sorted() && buckets.len() < 20, "{name}");
                 assert!(name.ends_with("_seconds") || !name.contains("duration"));
             }
@@ -542,15 +542,18 @@ mod tests {
 
     /// `HYPERBYTEDB_WRITE_DOCS=1 cargo test --release --workspace` regenerates the file.
     #[test]
-    fn the_documentation_is_that_of_the_table() {
-        let place = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/metrics.md");
-        let held = std::fs::read_to_string(place).unwrap();
+    fn documentation_matches_table() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/metrics.md");
+        let contents = std::fs::read_to_string(path).unwrap();
         // The replicator generates its own part.
-        let (own, other) = held.split_once("\n## Replicator\n").unwrap();
+        let (node_part, replicator_part) = contents.split_once("\n## Replicator\n").unwrap();
         if std::env::var_os("HYPERBYTEDB_WRITE_DOCS").is_some() {
-            let text = format!("{}\n## Replicator\n{other}", document());
-            return std::fs::write(place, text).unwrap();
+            let text = format!(
+                "{}\n## Replicator\n{replicator_part}",
+                render_documentation()
+            );
+            return std::fs::write(path, text).unwrap();
         }
-        assert_eq!(own, document());
+        assert_eq!(node_part, render_documentation());
     }
 }

@@ -1,14 +1,14 @@
 //! The effect of schema changes on the record of a migration. Pure.
 
 use super::{MigratedDatabase, MigratedPolicy, MigratedUser, Migration, Ownership, PrivilegeEdit};
-use crate::catalog::change::Change;
+use crate::catalog::change::SchemaChange;
 use crate::catalog::database::{DEFAULT_POLICY, PolicyChange};
 use crate::catalog::record::Privilege;
 use crate::error::{MigrationError, Result};
 
 /// Who makes a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Author {
+pub(crate) enum ChangeAuthor {
     Client,
     /// The migration, following a plan made at this revision.
     Migration {
@@ -17,7 +17,7 @@ pub(crate) enum Author {
 }
 
 impl Ownership {
-    fn create_by_client(&mut self) {
+    fn mark_created_by_client(&mut self) {
         if *self != Ownership::Dropped {
             *self = Ownership::Client;
         }
@@ -37,7 +37,7 @@ impl PrivilegeEdit {
     fn then_revoke(self, revoked: Privilege) -> Self {
         match self {
             PrivilegeEdit::Set(privilege) => PrivilegeEdit::Set(privilege.without(revoked)),
-            PrivilegeEdit::Revoke(before) if before == revoked => self,
+            PrivilegeEdit::Revoke(previous) if previous == revoked => self,
             PrivilegeEdit::Revoke(_) => PrivilegeEdit::Revoke(Privilege::All),
         }
     }
@@ -46,7 +46,7 @@ impl PrivilegeEdit {
 impl PolicyChange {
     /// These options, with those of `base` where none is given.
     #[must_use]
-    pub fn over(&self, base: &PolicyChange) -> PolicyChange {
+    pub fn with_defaults(&self, base: &PolicyChange) -> PolicyChange {
         PolicyChange {
             duration_ns: self.duration_ns.or(base.duration_ns),
             shard_duration_ns: self.shard_duration_ns.or(base.shard_duration_ns),
@@ -63,19 +63,23 @@ impl Migration {
     ///
     /// # Errors
     /// When the change must not be made now.
-    pub(crate) fn after(&self, change: &Change, author: Author) -> Result<Option<Migration>> {
+    pub(crate) fn after_change(
+        &self,
+        change: &SchemaChange,
+        author: ChangeAuthor,
+    ) -> Result<Option<Migration>> {
         let mut next = self.clone();
         match author {
-            Author::Client => next.record_client_change(change)?,
-            Author::Migration { revision } if revision == self.revision => {
+            ChangeAuthor::Client => next.record_client_change(change)?,
+            ChangeAuthor::Migration { revision } if revision == self.revision => {
                 next.record_planned_change(change);
             }
-            Author::Migration { .. } => return Err(MigrationError::SchemaChanged.into()),
+            ChangeAuthor::Migration { .. } => return Err(MigrationError::SchemaChanged.into()),
         }
         if next == *self {
             return Ok(None);
         }
-        next.revision += u64::from(author == Author::Client);
+        next.revision += u64::from(author == ChangeAuthor::Client);
         Ok(Some(next))
     }
 
@@ -97,54 +101,58 @@ impl Migration {
         self.users.entry(name.to_string()).or_default()
     }
 
-    fn record_client_change(&mut self, change: &Change) -> Result<()> {
+    fn record_client_change(&mut self, change: &SchemaChange) -> Result<()> {
         match change {
-            Change::CreateDatabase { name, .. } => self.database(name).ownership.create_by_client(),
-            Change::DropDatabase { name } => {
+            SchemaChange::CreateDatabase { name, .. } => {
+                self.database(name).ownership.mark_created_by_client()
+            }
+            SchemaChange::DropDatabase { name } => {
                 self.database(name).ownership = Ownership::Dropped;
                 for user in self.users.values_mut() {
                     user.privileges.remove(name);
                 }
             }
-            Change::CreatePolicy {
+            SchemaChange::CreatePolicy {
                 database,
                 name,
                 policy,
             } => {
-                self.policy(database, name).ownership.create_by_client();
+                self.policy(database, name)
+                    .ownership
+                    .mark_created_by_client();
                 self.database(database).follows_default_policy &= !policy.default;
             }
-            Change::AlterPolicy {
+            SchemaChange::AlterPolicy {
                 database,
                 name,
                 policy,
             } => {
                 let edits = &mut self.policy(database, name).edits;
-                *edits = policy.over(edits);
+                *edits = policy.with_defaults(edits);
                 self.database(database).follows_default_policy &= !policy.default;
             }
-            Change::DropPolicy { database, name } => {
+            SchemaChange::DropPolicy { database, name } => {
                 self.policy(database, name).ownership = Ownership::Dropped;
             }
-            Change::CreateSubscription {
+            SchemaChange::CreateSubscription {
                 database,
                 subscription,
             } => {
                 *self.subscription(database, &subscription.policy, &subscription.name) =
                     Ownership::Client;
             }
-            Change::DropSubscription {
+            SchemaChange::DropSubscription {
                 database,
                 policy,
                 name,
             } => {
                 *self.subscription(database, policy, name) = Ownership::Dropped;
             }
-            Change::RenameDatabase(name) => {
+            SchemaChange::RenameDatabase(name) => {
                 self.check_rename(&name.from)?;
                 self.check_rename(&name.to)?;
             }
-            Change::RenameMeasurement(rename) => self.check_rename(&rename.database)?,
+            SchemaChange::RenameMeasurement(rename) => self.check_rename(&rename.database)?,
             _ => self.record_client_user_change(change),
         }
         Ok(())
@@ -153,40 +161,40 @@ impl Migration {
     /// The other server keeps using the old name, for deletes as well as for points.
     fn check_rename(&self, database: &str) -> Result<()> {
         match self.live_link(database) {
-            Some(_) => Err(MigrationError::Rename(database.to_string()).into()),
+            Some(_) => Err(MigrationError::RenameDuringMigration(database.to_string()).into()),
             None => Ok(()),
         }
     }
 
-    fn record_client_user_change(&mut self, change: &Change) {
+    fn record_client_user_change(&mut self, change: &SchemaChange) {
         let reset = |ownership| MigratedUser {
             ownership,
             ..MigratedUser::default()
         };
         match change {
-            Change::CreateUser { name, .. } => *self.user(name) = reset(Ownership::Client),
-            Change::DropUser { name } => *self.user(name) = reset(Ownership::Dropped),
-            // With `instead_of`, a login replaces the hash and not the password.
-            Change::SetPassword {
+            SchemaChange::CreateUser { name, .. } => *self.user(name) = reset(Ownership::Client),
+            SchemaChange::DropUser { name } => *self.user(name) = reset(Ownership::Dropped),
+            // With `expected_hash`, a login replaces the hash and not the password.
+            SchemaChange::SetPassword {
                 name,
                 hash,
-                instead_of: None,
+                expected_hash: None,
             } => {
                 let user = self.user(name);
                 user.hash.clone_from(hash);
                 user.has_client_password = true;
             }
-            Change::Grant {
+            SchemaChange::Grant {
                 user,
                 database: None,
                 ..
             } => self.user(user).admin = Some(true),
-            Change::Revoke {
+            SchemaChange::Revoke {
                 user,
                 database: None,
                 ..
             } => self.user(user).admin = Some(false),
-            Change::Grant {
+            SchemaChange::Grant {
                 user,
                 database: Some(database),
                 privilege,
@@ -194,7 +202,7 @@ impl Migration {
                 let edits = &mut self.user(user).privileges;
                 edits.insert(database.clone(), PrivilegeEdit::Set(*privilege));
             }
-            Change::Revoke {
+            SchemaChange::Revoke {
                 user,
                 database: Some(database),
                 privilege,
@@ -207,9 +215,9 @@ impl Migration {
         }
     }
 
-    fn record_planned_change(&mut self, change: &Change) {
+    fn record_planned_change(&mut self, change: &SchemaChange) {
         match change {
-            Change::CreateDatabase { name, policy } => {
+            SchemaChange::CreateDatabase { name, policy } => {
                 let database = self.database(name);
                 database.ownership = Ownership::Migration;
                 database.follows_default_policy = true;
@@ -220,7 +228,7 @@ impl Migration {
                 }
             }
             // What clients did to it stays on record, in case the other server creates it again.
-            Change::DropDatabase { name } => {
+            SchemaChange::DropDatabase { name } => {
                 let database = self.database(name);
                 database.ownership = Ownership::Unclaimed;
                 database.link = None;
@@ -230,17 +238,18 @@ impl Migration {
                     policy.ownership = Ownership::Unclaimed;
                 }
             }
-            Change::CreatePolicy { database, name, .. } => {
+            SchemaChange::CreatePolicy { database, name, .. } => {
                 self.policy(database, name).ownership = Ownership::Migration;
             }
-            Change::CreateSubscription {
+            SchemaChange::CreateSubscription {
                 database,
                 subscription,
             } => {
                 *self.subscription(database, &subscription.policy, &subscription.name) =
                     Ownership::Migration;
             }
-            Change::CreateUser { name, hash, .. } | Change::SetPassword { name, hash, .. } => {
+            SchemaChange::CreateUser { name, hash, .. }
+            | SchemaChange::SetPassword { name, hash, .. } => {
                 let user = self.user(name);
                 user.ownership = Ownership::Migration;
                 user.hash.clone_from(hash);

@@ -11,15 +11,15 @@ use super::*;
 const PARTITION: i64 = 100;
 const MINUTE_MS: u64 = 60_000;
 
-fn limits(settle: bool, target_bytes: u64) -> Limits {
-    Limits {
-        files_min: 4,
+fn limits(is_forced: bool, target_bytes: u64) -> CompactionLimits {
+    CompactionLimits {
+        min_files: 4,
         target_bytes,
-        rest_ms: 60 * MINUTE_MS,
-        series_max: 100,
+        idle_ms: 60 * MINUTE_MS,
+        max_series: 100,
         partition_ns: PARTITION,
-        span_max_ns: i64::MAX,
-        settle,
+        max_span_ns: i64::MAX,
+        is_forced,
     }
 }
 
@@ -36,7 +36,7 @@ struct Model {
     written: u64,
     rewritten: u64,
     /// The result of the merge rule.
-    truth: BTreeMap<i64, Version>,
+    expected: BTreeMap<i64, Version>,
 }
 
 impl Model {
@@ -56,7 +56,7 @@ impl Model {
             min_version: max_version,
             max_version,
             arrived_ms: max_version.millis(),
-            is_damaged: false,
+            is_corrupt: false,
         };
         self.files.push((info, rows));
     }
@@ -67,7 +67,7 @@ impl Model {
         for (time, version) in points {
             let partition = partitions.entry(time.div_euclid(span)).or_default();
             partition.insert(*time, *version);
-            self.truth.insert(*time, *version);
+            self.expected.insert(*time, *version);
             self.written += 1;
         }
         for rows in partitions.into_values() {
@@ -79,7 +79,7 @@ impl Model {
         self.files.iter().map(|(info, _)| *info).collect()
     }
 
-    fn step(&mut self, now_ms: u64, limits: &Limits) -> bool {
+    fn step(&mut self, now_ms: u64, limits: &CompactionLimits) -> bool {
         let Some(job) = plan(&self.infos(), now_ms, false, limits) else {
             return false;
         };
@@ -91,85 +91,95 @@ impl Model {
         // All rows of a file count with its latest version.
         let mut merged: BTreeMap<i64, (Version, Version)> = BTreeMap::new();
         for (info, rows) in inputs {
-            for (time, of_write) in rows {
-                let held = merged.entry(time).or_insert((info.max_version, of_write));
-                if info.max_version > held.0 {
-                    *held = (info.max_version, of_write);
+            for (time, write_version) in rows {
+                let winner = merged
+                    .entry(time)
+                    .or_insert((info.max_version, write_version));
+                if info.max_version > winner.0 {
+                    *winner = (info.max_version, write_version);
                 }
             }
         }
         self.rewritten += merged.len() as u64;
-        let cut = job.cut;
-        let mut pieces: BTreeMap<u64, BTreeMap<i64, (Version, Version)>> = BTreeMap::new();
+        let layout = job.layout;
+        let mut outputs: BTreeMap<u64, BTreeMap<i64, (Version, Version)>> = BTreeMap::new();
         for (time, row) in merged {
-            pieces.entry(cut.piece(time)).or_default().insert(time, row);
+            outputs
+                .entry(layout.file_index(time))
+                .or_default()
+                .insert(time, row);
         }
-        for rows in pieces.into_values() {
-            let counts_as = rows.values().map(|row| row.0).max().unwrap_or_default();
+        for rows in outputs.into_values() {
+            let file_version = rows.values().map(|row| row.0).max().unwrap_or_default();
             self.add(rows.into_iter().map(|(time, row)| (time, row.1)).collect());
             let (info, _) = self.files.last_mut().unwrap();
-            (info.min_version, info.max_version) = (counts_as, counts_as);
+            (info.min_version, info.max_version) = (file_version, file_version);
         }
         true
     }
 
-    fn seen(&self) -> BTreeMap<i64, Version> {
-        let mut seen: BTreeMap<i64, (Version, Version)> = BTreeMap::new();
+    fn visible_rows(&self) -> BTreeMap<i64, Version> {
+        let mut visible: BTreeMap<i64, (Version, Version)> = BTreeMap::new();
         for (info, rows) in &self.files {
-            for (time, of_write) in rows {
-                let held = seen.entry(*time).or_insert((info.max_version, *of_write));
-                if info.max_version > held.0 {
-                    *held = (info.max_version, *of_write);
+            for (time, write_version) in rows {
+                let winner = visible
+                    .entry(*time)
+                    .or_insert((info.max_version, *write_version));
+                if info.max_version > winner.0 {
+                    *winner = (info.max_version, *write_version);
                 }
             }
         }
-        seen.into_iter().map(|(time, row)| (time, row.1)).collect()
+        visible
+            .into_iter()
+            .map(|(time, row)| (time, row.1))
+            .collect()
     }
 
-    fn is_right(&self) -> bool {
-        self.seen() == self.truth
+    fn is_correct(&self) -> bool {
+        self.visible_rows() == self.expected
     }
 }
 
 /// Applies writes of a few points each in the given order, with compactions in between, until nothing is left to
 /// compact.
-fn lived(writes: &[(Vec<i64>, u8)], target_bytes: u64) -> (Model, bool) {
+fn run_history(writes: &[(Vec<i64>, u8)], target_bytes: u64) -> (Model, bool) {
     let mut model = Model::default();
     let mut now_ms = 30_000_000 * MINUTE_MS;
-    let mut right = true;
-    let mut waiting = Vec::new();
-    for (counter, (times, then)) in (1..).zip(writes) {
+    let mut is_correct = true;
+    let mut unflushed = Vec::new();
+    for (counter, (times, action)) in (1..).zip(writes) {
         // Each write has one version, and a flush contains several writes.
-        waiting.extend(times.iter().map(|time| (*time, version(now_ms, counter))));
+        unflushed.extend(times.iter().map(|time| (*time, version(now_ms, counter))));
         // Small partitions share a file, either some or all of them.
-        let span = match then {
+        let span = match action {
             3 => 64 * PARTITION,
             4 => i64::MAX,
             _ => PARTITION,
         };
-        if *then > 0 {
-            model.flush(&std::mem::take(&mut waiting), span);
+        if *action > 0 {
+            model.flush(&std::mem::take(&mut unflushed), span);
         }
-        for _ in 0..*then / 2 {
-            model.step(now_ms, &limits(*then > 6, target_bytes));
-            right &= model.is_right();
+        for _ in 0..*action / 2 {
+            model.step(now_ms, &limits(*action > 6, target_bytes));
+            is_correct &= model.is_correct();
         }
-        now_ms += match then {
+        now_ms += match action {
             5 => 70 * MINUTE_MS,
             _ => MINUTE_MS,
         };
     }
-    model.flush(&waiting, PARTITION);
+    model.flush(&unflushed, PARTITION);
     // Longer than any wait of the picker.
-    now_ms += 2 * LATE_MAX_MS;
+    now_ms += 2 * MAX_LATE_ROW_DELAY_MS;
     for round in 0.. {
         assert!(round < 2_000, "planning does not end");
         if !model.step(now_ms, &limits(false, target_bytes)) {
             break;
         }
-        right &= model.is_right();
+        is_correct &= model.is_correct();
     }
-    (model, right)
+    (model, is_correct)
 }
 
 fn writes() -> impl Strategy<Value = Vec<(Vec<i64>, u8)>> {
@@ -182,20 +192,20 @@ fn writes() -> impl Strategy<Value = Vec<(Vec<i64>, u8)>> {
 
 /// The number of random histories; set by `PICKER_CASES`.
 fn cases() -> u32 {
-    let given = std::env::var("PICKER_CASES").ok();
-    given.and_then(|text| text.parse().ok()).unwrap_or(300)
+    let value = std::env::var("PICKER_CASES").ok();
+    value.and_then(|text| text.parse().ok()).unwrap_or(300)
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
     #[test]
-    fn every_history_converges_to_files_apart_that_say_what_the_law_says(
+    fn any_history_converges_to_disjoint_correct_files(
         writes in writes(),
         // From files of a few rows to one file for everything.
         target_bytes in prop_oneof![Just(30_u64), Just(200), Just(4_000)],
     ) {
-        let (model, right) = lived(&writes, target_bytes);
-        prop_assert!(right && model.is_right());
+        let (model, is_correct) = run_history(&writes, target_bytes);
+        prop_assert!(is_correct && model.is_correct());
         let mut times: Vec<(i64, i64)> = model.infos().iter().map(FileInfo::time).collect();
         times.sort_unstable();
         prop_assert!(times.windows(2).all(|pair| pair[0].1 < pair[1].0), "{:?}", times);
@@ -203,16 +213,16 @@ proptest! {
         let picker = Picker {
             files: &model.infos(), now_ms: u64::MAX, keep_versions: false, limits: &limits,
         };
-        for filled in picker.slots() {
-            prop_assert!(picker.is_settled(&filled), "{:?}", filled.files);
+        for group in picker.slots() {
+            prop_assert!(picker.is_fully_compacted(&group), "{:?}", group.files);
         }
     }
 }
 
 /// Files with overlapping times and the given versions. Ids start at 1.
-fn versioned(versions: &[(u64, u64)], times: &[(i64, i64)]) -> Vec<FileInfo> {
-    let both = versions.iter().zip(times);
-    let files = (1..).zip(both).map(|(id, (versions, time))| FileInfo {
+fn files_with_versions(versions: &[(u64, u64)], times: &[(i64, i64)]) -> Vec<FileInfo> {
+    let pairs = versions.iter().zip(times);
+    let files = (1..).zip(pairs).map(|(id, (versions, time))| FileInfo {
         id,
         rows: 10,
         bytes: 100,
@@ -222,14 +232,14 @@ fn versioned(versions: &[(u64, u64)], times: &[(i64, i64)]) -> Vec<FileInfo> {
         min_version: Version(versions.0),
         max_version: Version(versions.1),
         arrived_ms: 0,
-        is_damaged: false,
+        is_corrupt: false,
     });
     files.collect()
 }
 
 /// Returns true if files 1 and 2 may be compacted without the others.
-fn may_merge(versions: &[(u64, u64)], times: &[(i64, i64)], keep_versions: bool) -> bool {
-    let files = versioned(versions, times);
+fn can_compact(versions: &[(u64, u64)], times: &[(i64, i64)], keep_versions: bool) -> bool {
+    let files = files_with_versions(versions, times);
     let limits = limits(false, 4_000);
     let picker = Picker {
         files: &files,
@@ -238,42 +248,51 @@ fn may_merge(versions: &[(u64, u64)], times: &[(i64, i64)], keep_versions: bool)
         limits: &limits,
     };
     let slot = Slot { level: 0, index: 0 };
-    picker.job(Kind::Settle, slot, &files[..2]).is_some()
+    picker
+        .build_job(CompactionKind::Final, slot, &files[..2])
+        .is_some()
 }
 
 /// Two files of a wide slot do not overlap each other, but a file of a narrow slot lies between them in time and in
 /// version. None of the three can be compacted without the others.
 #[test]
-fn files_of_a_wide_slot_are_merged_with_what_comes_between_them() {
-    let files = versioned(
+fn wide_slot_compaction_includes_interleaved_files() {
+    let files = files_with_versions(
         &[(10, 10), (20, 20), (30, 30)],
         &[(0, 150), (300, 310), (500, 790)],
     );
     let job = plan(&files, u64::MAX, false, &limits(false, 4_000)).unwrap();
-    assert_eq!((job.kind, job.inputs), (Kind::Absorb, vec![1, 2, 3]));
+    assert_eq!(
+        (job.kind, job.inputs),
+        (CompactionKind::LateRows, vec![1, 2, 3])
+    );
 }
 
 #[test]
-fn no_file_may_come_between_those_that_are_merged() {
+fn interleaved_file_prevents_compaction() {
     let same = [(0, 9); 3];
-    assert!(!may_merge(&[(10, 10), (30, 30), (20, 20)], &same, false));
+    assert!(!can_compact(&[(10, 10), (30, 30), (20, 20)], &same, false));
     // Rows that keep their versions can be compacted with any others.
-    assert!(may_merge(&[(10, 10), (30, 30), (20, 20)], &same, true));
-    assert!(may_merge(&[(10, 10), (20, 20), (30, 30)], &same, false));
-    assert!(may_merge(&[(20, 20), (30, 30), (10, 10)], &same, false));
+    assert!(can_compact(&[(10, 10), (30, 30), (20, 20)], &same, true));
+    assert!(can_compact(&[(10, 10), (20, 20), (30, 30)], &same, false));
+    assert!(can_compact(&[(20, 20), (30, 30), (10, 10)], &same, false));
     // Its own versions reach from below into those of the inputs.
-    assert!(!may_merge(&[(10, 10), (30, 30), (5, 20)], &same, false));
+    assert!(!can_compact(&[(10, 10), (30, 30), (5, 20)], &same, false));
     // It overlaps only one of them, or lies in the gap between them.
-    let (gap, beside) = ([(0, 3), (6, 9), (4, 5)], [(0, 3), (6, 9), (10, 12)]);
-    assert!(!may_merge(&[(10, 10), (30, 30), (20, 20)], &gap, false));
-    assert!(may_merge(&[(10, 10), (30, 30), (20, 20)], &beside, false));
+    let (gap, outside) = ([(0, 3), (6, 9), (4, 5)], [(0, 3), (6, 9), (10, 12)]);
+    assert!(!can_compact(&[(10, 10), (30, 30), (20, 20)], &gap, false));
+    assert!(can_compact(
+        &[(10, 10), (30, 30), (20, 20)],
+        &outside,
+        false
+    ));
     // A file that was written together with an input is compacted with it, or separately from both.
-    assert!(!may_merge(&[(10, 10), (30, 30), (30, 30)], &gap, false));
-    assert!(!may_merge(&[(10, 10), (30, 30), (10, 10)], &gap, false));
+    assert!(!can_compact(&[(10, 10), (30, 30), (30, 30)], &gap, false));
+    assert!(!can_compact(&[(10, 10), (30, 30), (10, 10)], &gap, false));
 }
 
 #[test]
-fn steady_writes_are_rewritten_a_few_times() {
+fn steady_writes_have_low_write_amplification() {
     let mut model = Model::default();
     let mut now_ms = 30_000_000 * MINUTE_MS;
     // Ten rows per flush and ten flushes per partition, for forty partitions.
@@ -287,30 +306,33 @@ fn steady_writes_are_rewritten_a_few_times() {
     }
     now_ms += 3 * WIDEN_AFTER_MS;
     while model.step(now_ms, &limits(false, 4_000)) {}
-    assert!(model.is_right());
-    let times = model.rewritten as f64 / model.written as f64;
-    assert!(times <= 4.0, "each row is rewritten {times} times");
+    assert!(model.is_correct());
+    let amplification = model.rewritten as f64 / model.written as f64;
+    assert!(
+        amplification <= 4.0,
+        "each row is rewritten {amplification} times"
+    );
     assert_eq!(model.files.len(), 40);
-    let larger = Limits {
+    let larger = CompactionLimits {
         target_bytes: 40_000,
         ..limits(false, 4_000)
     };
     while model.step(now_ms, &larger) {}
     assert_eq!(model.files.len(), 5, "eight partitions each");
-    assert!(model.is_right());
+    assert!(model.is_correct());
 }
 
 #[test]
-fn kinds_have_their_names() {
+fn kinds_have_metric_names() {
     let names = [
-        Kind::Tier,
-        Kind::Settle,
-        Kind::Absorb,
-        Kind::Widen,
-        Kind::Split,
-        Kind::Clean,
+        CompactionKind::Tier,
+        CompactionKind::Final,
+        CompactionKind::LateRows,
+        CompactionKind::Widen,
+        CompactionKind::Split,
+        CompactionKind::Purge,
     ]
-    .map(Kind::name);
+    .map(CompactionKind::name);
     assert_eq!(
         names,
         ["tier", "settle", "absorb", "widen", "split", "clean"]
@@ -319,10 +341,10 @@ fn kinds_have_their_names() {
 
 /// Many points are written in the order of time, and each flush overlaps the previous one a little.
 #[test]
-fn a_day_of_many_large_files_is_not_written_over_and_over() {
+fn many_large_files_have_low_write_amplification() {
     let mut model = Model::default();
     let mut now_ms = 30_000_000 * MINUTE_MS;
-    let limits = Limits {
+    let limits = CompactionLimits {
         partition_ns: 100_000,
         ..limits(false, 1_000)
     };
@@ -336,16 +358,19 @@ fn a_day_of_many_large_files_is_not_written_over_and_over() {
     }
     now_ms += 3 * WIDEN_AFTER_MS;
     while model.step(now_ms, &limits) {}
-    assert!(model.is_right());
-    let times = model.rewritten as f64 / model.written as f64;
-    assert!(times <= 4.0, "each row is rewritten {times} times");
+    assert!(model.is_correct());
+    let amplification = model.rewritten as f64 / model.written as f64;
+    assert!(
+        amplification <= 4.0,
+        "each row is rewritten {amplification} times"
+    );
     let files = model.files.len();
     assert!((50..=200).contains(&files), "{files} files");
 }
 
 /// A few late rows in every partition do not cause everything to be rewritten.
 #[test]
-fn a_wide_file_over_much_is_cut_into_its_partitions() {
+fn late_rows_in_all_partitions_are_compacted_cheaply() {
     let mut model = Model::default();
     let mut now_ms = 30_000_000 * MINUTE_MS;
     for partition in 0..64_i64 {
@@ -361,19 +386,22 @@ fn a_wide_file_over_much_is_cut_into_its_partitions() {
     model.flush(&late, 64 * PARTITION);
     now_ms += 3 * WIDEN_AFTER_MS;
     while model.step(now_ms, &limits(false, 1_000)) {}
-    assert!(model.is_right());
+    assert!(model.is_correct());
     assert_eq!(model.files.len(), 64);
-    let times = model.rewritten as f64 / model.written as f64;
-    assert!(times <= 1.1, "each row is rewritten {times} times");
+    let amplification = model.rewritten as f64 / model.written as f64;
+    assert!(
+        amplification <= 1.1,
+        "each row is rewritten {amplification} times"
+    );
 }
 
 #[test]
-fn a_damaged_file_stays_and_the_others_go_on() {
-    let mut files = versioned(
+fn corrupt_file_is_skipped_and_others_are_compacted() {
+    let mut files = files_with_versions(
         &[(10, 10), (20, 20), (30, 30), (40, 40), (50, 50)],
         &[(0, 9); 5],
     );
-    files[2].is_damaged = true;
+    files[2].is_corrupt = true;
     let next = |files: &[FileInfo]| plan(files, u64::MAX, false, &limits(false, 4_000));
     assert_eq!(next(&files).unwrap().inputs, [1, 2]);
     assert_eq!(next(&files[1..]).unwrap().inputs, [4, 5]);

@@ -3,7 +3,7 @@
 use std::sync::Weak;
 
 use points::{Batch, FieldColumn, Table, TagSet, Values};
-use storage::{EngineConfig, Origin, WriteRequest};
+use storage::{EngineConfig, WriteOrigin, WriteRequest};
 
 use super::*;
 use crate::scan::{FieldRef, FieldType, TableName, TimeBounds};
@@ -14,7 +14,7 @@ const ROWS: usize = 600_000;
 fn engine_with_rows(directory: &std::path::Path) -> Arc<Engine> {
     let engine = Arc::new(Engine::open(EngineConfig::in_directory(directory)).expect("an engine"));
     engine
-        .change(&storage::Change::CreateDatabase {
+        .apply_change(&storage::SchemaChange::CreateDatabase {
             name: "db".into(),
             policy: None,
         })
@@ -26,7 +26,7 @@ fn engine_with_rows(directory: &std::path::Path) -> Arc<Engine> {
             tables: vec![Table {
                 measurement: "m".to_owned(),
                 series: vec![TagSet::default()],
-                series_of_row: vec![0; ROWS],
+                series_indexes: vec![0; ROWS],
                 times: (0..ROWS as i64).collect(),
                 fields: vec![FieldColumn {
                     name: "v".to_owned(),
@@ -35,7 +35,7 @@ fn engine_with_rows(directory: &std::path::Path) -> Arc<Engine> {
                 }],
             }],
         },
-        origin: Origin::Local,
+        origin: WriteOrigin::Local,
         returns_stored: false,
         options: Default::default(),
     };
@@ -59,20 +59,20 @@ fn scan() -> Scan {
         filter: None,
         dimensions: Vec::new(),
         descending: false,
-        output: Output::Rows {
+        output: ScanOutput::Rows {
             fields: vec![FieldRef {
                 name: "v".to_owned(),
                 field_type: FieldType::Integer,
             }],
             tags: Vec::new(),
             limit: None,
-            best: None,
+            top_n: None,
         },
     }
 }
 
 #[test]
-fn a_view_stays_until_its_batches_are_dropped_and_the_engine_has_ended() {
+fn read_view_is_held_until_scan_ends() {
     let directory = tempfile::tempdir().expect("a directory");
     let engine = engine_with_rows(directory.path());
     let pool = Arc::new(Pool::new(1, &directory.path().join("chdb")).expect("a pool"));
@@ -90,22 +90,25 @@ fn a_view_stays_until_its_batches_are_dropped_and_the_engine_has_ended() {
                 .expect("batches"),
         )
     };
-    let (kept, mut batches) = start();
+    let (finished_view, mut batches) = start();
     let mut rows = 0;
     for batch in batches.by_ref() {
         rows += batch.expect("a batch").num_rows();
-        assert!(kept.upgrade().is_some(), "released after {rows} rows");
+        assert!(
+            finished_view.upgrade().is_some(),
+            "released after {rows} rows"
+        );
     }
     assert_eq!(rows, ROWS);
-    assert!(kept.upgrade().is_some());
+    assert!(finished_view.upgrade().is_some());
     drop(batches);
 
     // Drops this scan before it has been read.
-    let (left, mut batches) = start();
+    let (abandoned_view, mut batches) = start();
     assert!(batches.next().is_some_and(|batch| batch.is_ok()));
-    assert!(left.upgrade().is_some());
+    assert!(abandoned_view.upgrade().is_some());
     drop(batches);
     // Stops ClickHouse's threads, which releases the files that they hold.
     drop(reader);
-    assert!(kept.upgrade().is_none() && left.upgrade().is_none());
+    assert!(finished_view.upgrade().is_none() && abandoned_view.upgrade().is_none());
 }

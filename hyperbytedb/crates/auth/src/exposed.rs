@@ -1,8 +1,0 @@
-//! Routes without authentication.
-
-/// The routes that the configuration opens to everybody.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Exposed {
-    pub metrics: bool,
-    pub statements: bool,
-}

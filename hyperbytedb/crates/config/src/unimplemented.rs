@@ -1,0 +1,11 @@
+//! Keys that existing configuration files may contain but that have no effect in this version. They are accepted, so
+//! that such a file works unchanged, and reported, so that nobody relies on them. Settings that promise protection or
+//! redundancy are rejected if they are enabled.
+
+/// The keys that have no effect. An entry that ends with a dot covers a whole section.
+pub const IGNORED_KEYS: &[&str] = &[
+    "flush.max_points_per_batch",
+    "flush.wal_batch_size",
+    "flush.wal_batch_delay_us",
+    "chdb.session_data_path",
+];

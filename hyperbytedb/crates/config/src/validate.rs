@@ -1,0 +1,457 @@
+//! Validates a configuration.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use figment::Figment;
+use figment::providers::Serialized;
+use figment::value::{Dict, Value};
+use points::line_protocol::Precision;
+
+use observability::secrets::redact_url;
+use observability::tracing::{check_endpoint, check_level};
+
+use super::keys::{Config, ContinuousQueries, S3, Subscriptions, Udp};
+use super::limits;
+use super::unimplemented::IGNORED_KEYS;
+use proto::config::SecuritySettings;
+
+/// The maximum number of statement summary entries, each of which takes at most a few KiB.
+const MAX_SUMMARY_ENTRIES: usize = 100_000;
+
+/// Returns the settings that have a known key and the right type, and reports the others as errors.
+pub fn filter_known_keys(source: &Figment, errors: &mut Vec<String>) -> Dict {
+    let extract = |figment: &Figment, errors: &mut Vec<String>| match figment.extract::<Dict>() {
+        Ok(dict) => dict,
+        Err(extract_errors) => {
+            errors.extend(extract_errors.into_iter().map(|error| error.to_string()));
+            Dict::new()
+        }
+    };
+    let defaults = Serialized::defaults(serde_json::json!(Config::default()));
+    let known_keys = extract(&Figment::from(defaults), errors);
+    let settings = extract(source, errors);
+    filter_section(&known_keys, settings, "", errors)
+}
+
+fn filter_section(defaults: &Dict, settings: Dict, prefix: &str, errors: &mut Vec<String>) -> Dict {
+    let mut accepted = Dict::new();
+    for (key, value) in settings {
+        let path = format!("{prefix}{key}");
+        let Some(default) = defaults.get(&key) else {
+            let hint = closest_key(defaults, &key)
+                .map(|name| format!("; did you mean {prefix}{name}?"))
+                .unwrap_or_default();
+            errors.push(format!("{path}: unknown key{hint}"));
+            continue;
+        };
+        match (default, value) {
+            (Value::Dict(_, defaults), Value::Dict(tag, settings)) => {
+                let inner = filter_section(defaults, settings, &format!("{path}."), errors);
+                accepted.insert(key, Value::Dict(tag, inner));
+            }
+            // Environment variables are not quoted, so a number may be meant as a string.
+            (Value::String(tag, _), Value::Num(_, number)) => {
+                let text = number
+                    .to_i128()
+                    .map_or_else(|| format!("{number:?}"), |n| n.to_string());
+                accepted.insert(key, Value::String(*tag, text));
+            }
+            (Value::String(tag, _), Value::Bool(_, flag)) => {
+                accepted.insert(key, Value::String(*tag, flag.to_string()));
+            }
+            (Value::Array(tag, _), Value::String(_, text)) => {
+                let entries = text.split(',').map(str::trim);
+                let entries = entries.filter(|entry| !entry.is_empty()).map(Value::from);
+                accepted.insert(key, Value::Array(*tag, entries.collect()));
+            }
+            (default, value) if type_name(default) == type_name(&value) => {
+                accepted.insert(key, value);
+            }
+            (default, value) => errors.push(format!(
+                "{path}: expected {}, found {}",
+                type_name(default),
+                type_name(&value)
+            )),
+        }
+    }
+    accepted
+}
+
+/// A warning for each configured key that this version accepts but ignores.
+pub fn ignored_key_warnings(settings: &Dict) -> Vec<String> {
+    fn collect_paths(settings: &Dict, prefix: &str, paths: &mut Vec<String>) {
+        for (key, value) in settings {
+            let path = format!("{prefix}{key}");
+            match value {
+                Value::Dict(_, inner) => collect_paths(inner, &format!("{path}."), paths),
+                _ => paths.push(path),
+            }
+        }
+    }
+    let mut paths = Vec::new();
+    collect_paths(settings, "", &mut paths);
+    let is_ignored = |path: &String| {
+        let cluster_keys = proto::config::IGNORED_KEYS.iter();
+        IGNORED_KEYS
+            .iter()
+            .chain(cluster_keys)
+            .any(|ignored| match ignored.strip_suffix('.') {
+                Some(_) => path.starts_with(ignored),
+                None => path == ignored,
+            })
+    };
+    let warning = |path: String| format!("{path}: has no effect in this version");
+    paths.into_iter().filter(is_ignored).map(warning).collect()
+}
+
+fn type_name(value: &Value) -> &'static str {
+    match value {
+        Value::String(..) | Value::Char(..) => "text",
+        Value::Bool(..) => "true or false",
+        Value::Num(..) => "a number",
+        Value::Dict(..) => "a section",
+        Value::Array(..) => "a list",
+        Value::Empty(..) => "nothing",
+    }
+}
+
+/// The known key that shares most of its beginning or end with a mistyped one.
+fn closest_key<'a>(defaults: &'a Dict, key: &str) -> Option<&'a str> {
+    let similarity = |name: &str| {
+        let head = name
+            .bytes()
+            .zip(key.bytes())
+            .take_while(|(a, b)| a == b)
+            .count();
+        let tail = name
+            .bytes()
+            .rev()
+            .zip(key.bytes().rev())
+            .take_while(|(a, b)| a == b)
+            .count();
+        head + tail
+    };
+    defaults
+        .keys()
+        .map(|name| (similarity(name), name.as_str()))
+        .max()
+        .filter(|(similarity, _)| *similarity >= 3)
+        .map(|(_, name)| name)
+}
+
+/// Parses a positive duration in InfluxQL notation.
+pub fn parse_positive_duration(text: &str) -> Option<Duration> {
+    let nanoseconds = influxql::parse_duration(text).ok()?;
+    let nanoseconds = u64::try_from(nanoseconds).ok().filter(|n| *n > 0)?;
+    Some(Duration::from_nanos(nanoseconds))
+}
+
+fn check_cluster(config: &Config, check: &mut impl FnMut(bool, String)) {
+    let node_id = config.cluster.node_id;
+    // Versions contain the node ID on a standalone node, too.
+    check(
+        config.cluster.enabled || (1..1024).contains(&node_id),
+        "cluster.node_id: must be 1 to 1023".into(),
+    );
+    let context = SecuritySettings {
+        auth_enabled: config.auth.enabled,
+        tls_enabled: config.server.tls_enabled,
+        has_client_ca: !config.server.tls_client_ca_path.is_empty(),
+    };
+    let errors = config.cluster.validate(context);
+    for error in errors.into_iter().chain(config.hinted_handoff.validate()) {
+        check(false, error);
+    }
+}
+
+fn check_udp(check_udp: &Udp, check: &mut impl FnMut(bool, String)) {
+    check(
+        check_udp.bind_address.parse::<SocketAddr>().is_ok(),
+        format!(
+            "udp.bind_address: {:?} is not an IP address with a port",
+            check_udp.bind_address
+        ),
+    );
+    check(
+        !check_udp.database.is_empty(),
+        "udp.database: must name a database".into(),
+    );
+    let precision = Precision::parse(&check_udp.precision);
+    if let Err(error) = precision {
+        check(false, format!("udp.precision: {error}"));
+    }
+    check(
+        parse_positive_duration(&check_udp.batch_timeout).is_some(),
+        format!(
+            "udp.batch_timeout: {:?} is not a duration such as 1s",
+            check_udp.batch_timeout
+        ),
+    );
+    for (key, value) in [
+        ("batch_size", check_udp.batch_size),
+        ("batch_pending", check_udp.batch_pending),
+    ] {
+        check(value > 0, format!("udp.{key}: must be above 0"));
+    }
+}
+
+fn check_subscriptions(section: &Subscriptions, check: &mut impl FnMut(bool, String)) {
+    check(
+        (1..=65_536).contains(&section.buffer_max_mb),
+        "subscriptions.buffer_max_mb: must be 1 to 65536".into(),
+    );
+    for (key, value) in [
+        ("buffer_max_age", &section.buffer_max_age),
+        ("timeout", &section.timeout),
+    ] {
+        check(
+            parse_positive_duration(value).is_some(),
+            format!("subscriptions.{key}: {value:?} is not a duration such as 30s"),
+        );
+    }
+}
+
+fn check_continuous_queries(section: &ContinuousQueries, check: &mut impl FnMut(bool, String)) {
+    let run_interval = parse_positive_duration(&section.run_interval);
+    check(
+        run_interval.is_some_and(|interval| interval >= Duration::from_millis(100)),
+        format!(
+            "continuous_queries.run_interval: {:?} is not a duration of at least 100ms, such as 10s",
+            section.run_interval
+        ),
+    );
+    check(
+        influxql::parse_duration(&section.timeout).is_ok_and(|timeout| timeout >= 0),
+        format!(
+            "continuous_queries.timeout: {:?} is not a duration such as 10m (0s = no limit)",
+            section.timeout
+        ),
+    );
+    let min_catch_up = run_interval.unwrap_or_default().saturating_mul(2);
+    check(
+        parse_positive_duration(&section.catch_up_max)
+            .is_some_and(|catch_up| catch_up >= min_catch_up),
+        format!(
+            "continuous_queries.catch_up_max: {:?} is not a duration of at least twice \
+             continuous_queries.run_interval",
+            section.catch_up_max
+        ),
+    );
+    check(
+        (1..=64).contains(&section.max_concurrent),
+        "continuous_queries.max_concurrent: must be 1 to 64".into(),
+    );
+}
+
+/// Checks the settings for metrics, logs and traces.
+fn check_observability(config: &Config, check: &mut impl FnMut(bool, String)) {
+    let summary = &config.statement_summary;
+    check(
+        !summary.enabled || (1..=MAX_SUMMARY_ENTRIES).contains(&summary.max_entries),
+        format!("statement_summary.max_entries: must be 1 to {MAX_SUMMARY_ENTRIES}"),
+    );
+    let logging = &config.logging;
+    if let Err(error) = check_level(&logging.level) {
+        check(false, format!("logging.level: {error}"));
+    }
+    if !logging.otlp_endpoint.is_empty()
+        && let Err(error) = check_endpoint(&logging.otlp_endpoint)
+    {
+        check(false, format!("logging.otlp_endpoint: {error}"));
+    }
+    check(
+        (0.0..=1.0).contains(&logging.otlp_sample_ratio),
+        "logging.otlp_sample_ratio: must be 0 to 1".into(),
+    );
+}
+
+fn check_s3(section: &S3, check: &mut impl FnMut(bool, String)) {
+    check(
+        !section.bucket.is_empty(),
+        "storage.s3.bucket: must name a bucket".into(),
+    );
+    check(
+        section.endpoint.is_empty() || url::Url::parse(&section.endpoint).is_ok(),
+        format!(
+            "storage.s3.endpoint: {:?} is not a URL",
+            redact_url(&section.endpoint)
+        ),
+    );
+    check(
+        section.access_key_id.is_empty() == section.secret_access_key.is_empty(),
+        "storage.s3.access_key_id and storage.s3.secret_access_key: set both or neither".into(),
+    );
+    for (name, text, allowed) in [
+        (
+            "addressing",
+            &section.addressing,
+            &["auto", "host", "path"][..],
+        ),
+        ("checksums", &section.checksums, &["auto", "on", "off"]),
+        ("sse", &section.sse, &["", "AES256", "aws:kms"]),
+    ] {
+        check(
+            allowed.contains(&text.as_str()),
+            format!(
+                "storage.s3.{name}: {text:?} is not one of {}",
+                allowed.join(", ")
+            ),
+        );
+    }
+    check(
+        section.kms_key_id.is_empty() || section.sse == "aws:kms",
+        "storage.s3.kms_key_id: needs storage.s3.sse = \"aws:kms\"".into(),
+    );
+    for (name, text) in [
+        ("delete_after", &section.delete_after),
+        ("upload_after", &section.upload_after),
+    ] {
+        check(
+            influxql::parse_duration(text).is_ok_and(|delay| delay >= 0),
+            format!("storage.s3.{name}: {text:?} is not a duration"),
+        );
+    }
+}
+
+/// Checks the settings for storage, the WAL, compaction and retention.
+fn check_storage(config: &Config, check: &mut impl FnMut(bool, String)) {
+    let storage = &config.storage;
+    check(
+        ["local", "s3"].contains(&storage.backend.as_str()),
+        format!(
+            "storage.backend: {:?} is neither local nor s3",
+            storage.backend
+        ),
+    );
+    if storage.backend == "s3" {
+        check_s3(&storage.s3, check);
+    }
+    for (key, value) in [
+        ("data_dir", &storage.data_dir),
+        ("wal_dir", &storage.wal_dir),
+        ("meta_dir", &storage.meta_dir),
+    ] {
+        check(
+            !value.is_empty(),
+            format!("storage.{key}: must name a directory"),
+        );
+    }
+    check(
+        !storage.data_dir.contains(['{', '}', '*', '?']),
+        "storage.data_dir: must not contain { } * or ?, which the query engine treats as patterns"
+            .into(),
+    );
+    check(
+        storage.wal_dir != storage.meta_dir,
+        "storage.wal_dir: must differ from storage.meta_dir".into(),
+    );
+    check(
+        config.flush.wal_size_threshold_mb <= storage.cache_max_memory_mb,
+        "flush.wal_size_threshold_mb: must not be above storage.cache_max_memory_mb".into(),
+    );
+    check(
+        ["always", "interval", "off"].contains(&config.wal.sync.as_str()),
+        format!(
+            "wal.sync: {:?} is not one of always, interval, off",
+            config.wal.sync
+        ),
+    );
+    check(
+        config.wal.sync_interval_ms > 0,
+        "wal.sync_interval_ms: must be above 0".into(),
+    );
+    check(
+        config.compaction.interval_secs > 0,
+        "compaction.interval_secs: must be above 0".into(),
+    );
+    check(
+        config.compaction.min_files_to_compact >= 2,
+        "compaction.min_files_to_compact: must be 2 or more".into(),
+    );
+    check(
+        (1..=1 << 20).contains(&config.compaction.target_file_size_mb),
+        "compaction.target_file_size_mb: must be 1 to 1048576".into(),
+    );
+    check(
+        (16..=1 << 20).contains(&config.compaction.memory_max_mb),
+        "compaction.memory_max_mb: must be 16 to 1048576".into(),
+    );
+    check(
+        config.compaction.max_threads <= 64,
+        "compaction.max_threads: must be 0 to 64".into(),
+    );
+    check(
+        parse_positive_duration(&config.retention.interval).is_some(),
+        format!(
+            "retention.interval: {:?} is not a duration such as 30m",
+            config.retention.interval
+        ),
+    );
+    check(
+        ["1h", "1d"].contains(&config.flush.time_bucket_duration.as_str()),
+        format!(
+            "flush.time_bucket_duration: {:?} is neither 1h nor 1d",
+            config.flush.time_bucket_duration
+        ),
+    );
+}
+
+/// Checks the limits of queries.
+fn check_query(config: &Config, check: &mut impl FnMut(bool, String)) {
+    check(
+        config.query.memory_max_mb > 0,
+        "query.memory_max_mb: must be above 0".into(),
+    );
+    check(
+        ["auto", "direct", "clickhouse"].contains(&config.query.executor.as_str()),
+        format!(
+            "query.executor: {:?} is not one of auto, direct, clickhouse",
+            config.query.executor
+        ),
+    );
+    check(
+        (1..=128).contains(&config.chdb.pool_size),
+        "chdb.pool_size: must be 1 to 128".into(),
+    );
+}
+
+/// Reports values that are invalid or that this version does not support.
+pub fn check_values(config: &Config, errors: &mut Vec<String>) {
+    let mut check = |is_valid: bool, message: String| {
+        if !is_valid {
+            errors.push(message);
+        }
+    };
+    let server = &config.server;
+    check(
+        server.bind_address.parse::<std::net::IpAddr>().is_ok(),
+        format!(
+            "server.bind_address: {:?} is not an IP address",
+            server.bind_address
+        ),
+    );
+    check(
+        server.max_body_size_bytes > 0,
+        "server.max_body_size_bytes: must be above 0".into(),
+    );
+    limits::check_limits(config, &mut check);
+    check(
+        !server.unix_socket_enabled || !server.unix_socket_path.is_empty(),
+        "server.unix_socket_path: must name a file".into(),
+    );
+    check_udp(&config.udp, &mut check);
+    check_subscriptions(&config.subscriptions, &mut check);
+    check_continuous_queries(&config.continuous_queries, &mut check);
+    check_storage(config, &mut check);
+    check_query(config, &mut check);
+    check_cluster(config, &mut check);
+    check_observability(config, &mut check);
+    check(
+        ["text", "json"].contains(&config.logging.format.as_str()),
+        format!(
+            "logging.format: {:?} is neither text nor json",
+            config.logging.format
+        ),
+    );
+}

@@ -1,0 +1,355 @@
+//! Reads the rows of a file, and follows the headers and annotations between them.
+
+use super::annotations::{AnnotationScope, Annotations, is_annotation};
+use super::error::RowError;
+use super::header::{FileLayout, MAX_UNIT_ROWS, resembles_time};
+use super::number::NumberShape;
+use super::record::{Record, RecordReader};
+use super::row_buffer::RowBuffer;
+use super::series::parse_series;
+use super::table::{ColumnRole, CsvTable, find_column, is_time_name, plain_columns};
+use super::time::TimeZoneSpec;
+use super::{CsvError, CsvOptions, CsvSource, Dialect};
+
+/// The number of notes to keep.
+const MAX_NOTES: usize = 20;
+
+/// A row that is neither a header nor an annotation.
+#[derive(Debug)]
+pub(super) enum RowKind {
+    Data,
+    /// Text without a time directly below the header.
+    Units,
+    Invalid(RowError),
+}
+
+/// What the user should know about how a file is read.
+#[derive(Debug, Default)]
+pub(super) struct ImportNotes(pub(super) Vec<String>);
+
+impl ImportNotes {
+    pub(super) fn add(&mut self, note: String) {
+        if self.0.len() < MAX_NOTES && !self.0.contains(&note) {
+            self.0.push(note);
+        }
+    }
+}
+
+/// What has been read of the current table.
+#[derive(Default)]
+struct TableState {
+    header: Vec<String>,
+    /// The number of columns up to the last one with a name. Many programs end each row with a delimiter.
+    named_width: usize,
+    unit_rows: Vec<Vec<String>>,
+    /// The columns whose note is due when they first have a value.
+    pending_notes: Vec<usize>,
+    has_data: bool,
+    has_short_rows: bool,
+    /// A row of names without a time. It is the header of an unknown table if data follows.
+    possible_header: Option<u64>,
+}
+
+pub(super) struct RowReader<'a> {
+    records: RecordReader<'a>,
+    dialect: Dialect,
+    options: &'a CsvOptions,
+    explicit_zone: Option<TimeZoneSpec>,
+    annotations: Annotations,
+    expects_header: bool,
+    state: TableState,
+    /// The current row.
+    pub(super) row: RowBuffer<'a>,
+    pub(super) notes: ImportNotes,
+    /// False if some table does not say which of its columns are tags.
+    pub(super) has_declared_tags: bool,
+    /// The columns in the options that no table has had so far, each with its option.
+    pub(super) unmatched_names: Vec<(&'static str, &'a str)>,
+}
+
+impl<'a> RowReader<'a> {
+    pub(super) fn new(
+        source: CsvSource<'a>,
+        layout: FileLayout,
+        options: &'a CsvOptions,
+        explicit_zone: Option<TimeZoneSpec>,
+    ) -> Result<Self, CsvError> {
+        let mut records = RecordReader::new(source, layout.delimiter, layout.dialect);
+        records.skip_lines(layout.skipped_lines)?;
+        let tags = options
+            .tags
+            .iter()
+            .flatten()
+            .map(|name| ("tags", name.as_str()));
+        let types = options
+            .types
+            .iter()
+            .map(|(name, _)| ("types", name.as_str()));
+        let mut reader = Self {
+            records,
+            dialect: layout.dialect,
+            options,
+            explicit_zone,
+            annotations: Annotations::default(),
+            expects_header: true,
+            state: TableState::default(),
+            row: RowBuffer::new(layout.dialect, options),
+            notes: ImportNotes::default(),
+            has_declared_tags: true,
+            unmatched_names: tags.chain(types).collect(),
+        };
+        if !options.columns.is_empty() {
+            reader.start_table(
+                options
+                    .columns
+                    .iter()
+                    .map(|name| name.trim().to_string())
+                    .collect(),
+            )?;
+        }
+        Ok(reader)
+    }
+
+    /// Reads the next row into `self.row`; `None` at the end of the file.
+    pub(super) fn next(&mut self) -> Result<Option<RowKind>, CsvError> {
+        while self.records.read(&mut self.row.record)? {
+            if self.row.record.width() > 0 && !self.read_comment()? && !self.read_header()? {
+                return self.classify().map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Processes the record if it is a comment or an annotation.
+    fn read_comment(&mut self) -> Result<bool, CsvError> {
+        let record = &self.row.record;
+        let first = record.cell(0);
+        let comment = first.strip_prefix("# ").filter(|_| !record.is_quoted(0));
+        match (self.dialect, comment) {
+            (Dialect::Query, Some(series)) => {
+                self.row.table_series = Some(parse_series(series));
+                self.expects_header = true;
+            }
+            (Dialect::Annotated, Some(_)) => {}
+            (Dialect::Annotated, None) if first == "#" && record.width() == 1 => {}
+            (Dialect::Annotated, None)
+                if is_annotation(first) || first.starts_with('#') && !record.is_quoted(0) =>
+            {
+                self.read_annotation()?;
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    fn read_annotation(&mut self) -> Result<(), CsvError> {
+        let line = self.row.record.line;
+        let scope =
+            self.annotations
+                .read(&self.row.record, self.expects_header, self.explicit_zone);
+        match scope.map_err(|reason| CsvError::Annotation { line, reason })? {
+            AnnotationScope::NewTable => self.expects_header = true,
+            AnnotationScope::FollowingRows if self.expects_header => {}
+            AnnotationScope::FollowingRows => self.start_table(self.state.header.clone())?,
+        }
+        Ok(())
+    }
+
+    /// Processes the record if it is a header, or repeats the header or its units, as in concatenated files.
+    fn read_header(&mut self) -> Result<bool, CsvError> {
+        let record = &self.row.record;
+        let time = self
+            .row
+            .table
+            .time_columns
+            .first()
+            .filter(|index| **index < self.row.table.width);
+        // The name of a column may have digits too, as in `Time (UTC+0100)` or `time|dateTime:2006-01-02`.
+        let has_time = |index: &usize| {
+            let cell = record.cell(*index);
+            resembles_time(cell) && !cell.contains('|') && self.state.header[*index] != cell
+        };
+        if !self.expects_header && time.is_some_and(has_time) {
+            return Ok(false);
+        }
+        let cells = || record.cells().take(record.width()).map(str::trim);
+        if !self.expects_header {
+            let repeats = |names: &Vec<String>| {
+                cells().eq(without_trailing_blanks(names)
+                    .iter()
+                    .map(|name| name.trim()))
+            };
+            if repeats(&self.state.header) || self.state.unit_rows.iter().any(repeats) {
+                return Ok(true);
+            }
+            if time.is_none() || !self.has_time_column_name(record) {
+                return Ok(false);
+            }
+            self.annotations.reset_columns();
+            if self.dialect == Dialect::Plain {
+                self.notes.add(format!(
+                    "line {} is a new header, which applies to the rows below it",
+                    record.line
+                ));
+            }
+        }
+        // The format in `v|double:,. ` may end with a space.
+        let name = |cell: &str| {
+            if cell.contains('|') {
+                cell.to_string()
+            } else {
+                cell.trim().to_string()
+            }
+        };
+        self.start_table(record.cells().map(name).collect())?;
+        Ok(true)
+    }
+
+    /// Returns true if a row has the name of a time column, as a header must.
+    fn has_time_column_name(&self, record: &Record) -> bool {
+        let Some(time) = self
+            .row
+            .table
+            .time_columns
+            .first()
+            .filter(|_| self.options.columns.is_empty())
+        else {
+            return false;
+        };
+        let current_time_name = self.row.table.columns[*time].name.to_lowercase();
+        let mut names = record
+            .cells()
+            .filter_map(|cell| cell.split('|').next())
+            .map(str::trim);
+        names.any(|name| {
+            name.to_lowercase() == current_time_name
+                || self.options.time.is_empty() && is_time_name(name)
+        })
+    }
+
+    fn start_table(&mut self, header: Vec<String>) -> Result<(), CsvError> {
+        let line = self.row.record.line;
+        let columns = match self.dialect {
+            Dialect::Annotated => self
+                .annotations
+                .columns(&header)
+                .map_err(|reason| CsvError::Annotation { line, reason })?,
+            dialect => plain_columns(&header, dialect, self.options),
+        };
+        let table = CsvTable::new(columns, header.len(), self.options)?;
+        if !self.unmatched_names.is_empty() {
+            let names = table.names();
+            self.unmatched_names
+                .retain(|(_, name)| find_column(&names, name).is_none());
+        }
+        self.has_declared_tags &= self.options.tags.is_some()
+            || match self.dialect {
+                Dialect::Plain => false,
+                Dialect::Annotated => self.annotations.declares_tags(&header),
+                Dialect::InfluxV1 => table
+                    .columns
+                    .iter()
+                    .any(|column| column.role == ColumnRole::TagSet),
+                Dialect::Query => self
+                    .row
+                    .table_series
+                    .as_ref()
+                    .is_some_and(|(_, tags)| !tags.is_empty()),
+            };
+        let columns_with_notes =
+            (0..table.columns.len()).filter(|index| table.columns[*index].note.is_some());
+        self.state = TableState {
+            named_width: without_trailing_blanks(&header).len(),
+            header,
+            pending_notes: columns_with_notes.collect(),
+            ..TableState::default()
+        };
+        self.expects_header = false;
+        self.row.zone = self
+            .annotations
+            .zone
+            .or(self.explicit_zone)
+            .unwrap_or(TimeZoneSpec::UTC);
+        self.row.set_table(table)
+    }
+
+    fn classify(&mut self) -> Result<RowKind, CsvError> {
+        let record = &self.row.record;
+        let (line, width) = (record.line, record.width());
+        let (cells, columns) = (record.len(), self.row.table.width);
+        let is_short = cells < self.state.named_width;
+        let format_error = if record.has_stray_quote {
+            Some(RowError::StrayQuote)
+        } else if cells > columns && width > self.state.named_width {
+            Some(RowError::TooManyCells { cells, columns })
+        } else if is_short
+            && !record.is_terminated
+            && self.state.has_data
+            && !self.state.has_short_rows
+        {
+            Some(RowError::Truncated)
+        } else {
+            None
+        };
+        let prepared = self.row.prepare()?;
+        if !self.row.time().bytes().any(|byte| byte.is_ascii_digit()) {
+            if self.handle_row_without_time(width) {
+                return Ok(RowKind::Units);
+            }
+        } else if let Some(line) = self.state.possible_header {
+            let time = self.row.table.time_name();
+            return Err(CsvError::UnknownHeader { line, time });
+        }
+        if let Some(error) = format_error.or(prepared.err()) {
+            return Ok(RowKind::Invalid(error));
+        }
+        self.state.has_data = true;
+        self.annotations.mark_used();
+        if is_short
+            && resembles_time(self.row.time())
+            && !std::mem::replace(&mut self.state.has_short_rows, true)
+        {
+            self.notes.add(format!("line {line} has fewer cells than the header; missing trailing columns are treated as empty"));
+        }
+        self.add_column_notes();
+        Ok(RowKind::Data)
+    }
+
+    /// Examines a row without a time, of which `width` cells are from the file. Returns true if it holds units.
+    fn handle_row_without_time(&mut self, width: usize) -> bool {
+        let record = &self.row.record;
+        let cells = || record.cells().take(width).map(str::trim);
+        if cells().any(|cell| {
+            NumberShape::detect(cell).is_some() || resembles_time(cell) && cell.contains(':')
+        }) {
+            return false;
+        }
+        let state = &mut self.state;
+        if self.dialect == Dialect::Plain
+            && !state.has_data
+            && state.unit_rows.len() < MAX_UNIT_ROWS
+        {
+            state.unit_rows.push(cells().map(str::to_string).collect());
+            return true;
+        }
+        let names = cells().filter(|cell| !cell.is_empty() && !self.row.is_missing(cell));
+        if names.count() > 1 && !self.row.time().is_empty() {
+            state.possible_header.get_or_insert(record.line);
+        }
+        false
+    }
+
+    fn add_column_notes(&mut self) {
+        let row = &self.row;
+        self.state.pending_notes.retain(|index| {
+            let note = row.table.columns[*index].note.as_ref();
+            let due_note = note.filter(|_| !row.record.cell(*index).is_empty());
+            due_note.map(|note| self.notes.add(note.clone())).is_none()
+        });
+    }
+}
+
+fn without_trailing_blanks(names: &[String]) -> &[String] {
+    let last = names.iter().rposition(|name| !name.is_empty());
+    &names[..last.map_or(0, |last| last + 1)]
+}

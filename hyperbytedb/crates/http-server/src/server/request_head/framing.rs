@@ -1,0 +1,220 @@
+//! Separates the heads and bodies in the bytes of a connection.
+
+use std::sync::Arc;
+
+use super::chunked_body::ChunkScanner;
+use super::parse::{self, BodyFraming, ParsedHead};
+use super::target::{self, RequestTarget};
+use crate::layers::HeadError;
+
+/// The connection preface of HTTP/2.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// The number of empty lines that are skipped before a head, because some clients add one after a body.
+const EMPTY_LINES_MAX: u8 = 4;
+
+/// The limits of heads.
+#[derive(Debug, Clone, Copy)]
+pub struct HeadLimits {
+    pub bytes: usize,
+    pub headers: usize,
+}
+
+/// The number of bytes that may pass unchanged, and the reason why the others may not.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ScanResult {
+    pub bytes: usize,
+    pub stop: StopReason,
+}
+
+/// The state after the bytes that pass.
+#[derive(Debug, PartialEq, Eq)]
+pub enum StopReason {
+    /// Nothing follows, or an incomplete head.
+    Incomplete,
+    /// A head of `length` bytes that must be replaced.
+    Replaced {
+        length: usize,
+        replacement: HeadReplacement,
+    },
+    /// A head that is refused, complete or not. Nothing more is read.
+    Rejected(HeadError),
+    /// An invalid chunked body. Nothing more is read.
+    InvalidBody,
+}
+
+/// The replacement for a head.
+#[derive(Debug, PartialEq, Eq)]
+pub struct HeadReplacement {
+    pub head: Vec<u8>,
+    /// The query string, if it is too long for the head.
+    pub query: Option<Arc<str>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum FramingState {
+    /// No request has arrived yet.
+    Preface,
+    /// The bytes of an incomplete head that were already searched.
+    Head(usize),
+    /// The remaining bytes of a body.
+    Length(u64),
+    Chunks(ChunkScanner),
+    /// HTTP/2: all bytes pass.
+    Opaque,
+    Ended,
+}
+
+/// Tracks the position in the bytes of a connection.
+#[derive(Debug)]
+pub struct Framing {
+    limits: HeadLimits,
+    state: FramingState,
+    /// The number of complete heads.
+    head_count: u64,
+    empty_lines: u8,
+}
+
+impl Framing {
+    pub fn new(limits: HeadLimits) -> Self {
+        Self {
+            limits,
+            state: FramingState::Preface,
+            head_count: 0,
+            empty_lines: 0,
+        }
+    }
+
+    /// The number of forwarded heads, including replacements.
+    pub fn head_count(&self) -> u64 {
+        self.head_count
+    }
+
+    /// Returns true if the next byte belongs to a head of HTTP/1.
+    pub fn is_in_head(&self) -> bool {
+        matches!(self.state, FramingState::Preface | FramingState::Head(_))
+    }
+
+    /// Returns true if the next byte belongs to a body.
+    pub fn is_in_body(&self) -> bool {
+        matches!(
+            self.state,
+            FramingState::Length(_) | FramingState::Chunks(_)
+        )
+    }
+
+    /// Stops parsing, and counts the placeholder for the last head.
+    pub fn end(&mut self) {
+        self.head_count += 1;
+        self.state = FramingState::Ended;
+    }
+
+    /// Parses bytes. The next call must repeat the bytes that neither passed nor were replaced, followed by new ones.
+    pub fn scan(&mut self, bytes: &[u8]) -> ScanResult {
+        let mut offset = 0;
+        let stop = loop {
+            let rest = &bytes[offset..];
+            if rest.is_empty() && self.state != FramingState::Ended {
+                break StopReason::Incomplete;
+            }
+            match &mut self.state {
+                FramingState::Opaque => offset = bytes.len(),
+                FramingState::Ended => break StopReason::Incomplete,
+                FramingState::Length(remaining) => {
+                    let count = rest
+                        .len()
+                        .min(usize::try_from(*remaining).unwrap_or(usize::MAX));
+                    offset += count;
+                    *remaining -= count as u64;
+                    if *remaining == 0 {
+                        self.state = FramingState::Head(0);
+                    }
+                }
+                FramingState::Chunks(scanner) => match scanner.scan(rest) {
+                    Ok(count) => {
+                        offset += count;
+                        if scanner.is_complete() {
+                            self.state = FramingState::Head(0);
+                        }
+                    }
+                    Err(_invalid) => {
+                        self.state = FramingState::Ended;
+                        break StopReason::InvalidBody;
+                    }
+                },
+                FramingState::Preface => {
+                    let length = rest.len().min(PREFACE.len());
+                    if rest[..length] != PREFACE[..length] {
+                        self.state = FramingState::Head(0);
+                    } else if length == PREFACE.len() {
+                        self.state = FramingState::Opaque;
+                    } else {
+                        break StopReason::Incomplete;
+                    }
+                }
+                FramingState::Head(searched_bytes) => {
+                    let searched_bytes = *searched_bytes;
+                    match self.scan_head(rest, searched_bytes) {
+                        Ok(count) => offset += count,
+                        Err(stop) => break stop,
+                    }
+                }
+            }
+        };
+        ScanResult {
+            bytes: offset,
+            stop,
+        }
+    }
+
+    /// The length of a head that passes unchanged, or of an empty line before it.
+    fn scan_head(&mut self, rest: &[u8], searched_bytes: usize) -> Result<usize, StopReason> {
+        if rest.starts_with(b"\r\n") && self.empty_lines < EMPTY_LINES_MAX {
+            self.empty_lines += 1;
+            return Ok(2);
+        }
+        if rest == b"\r" {
+            return Err(StopReason::Incomplete);
+        }
+        let Some(length) = parse::find_end(rest, searched_bytes) else {
+            if rest.len() >= self.limits.bytes {
+                return Err(StopReason::Rejected(HeadError::TooLarge(self.limits.bytes)));
+            }
+            self.state = FramingState::Head(rest.len());
+            return Err(StopReason::Incomplete);
+        };
+        let (head, target) = self
+            .parse_head(&rest[..length])
+            .map_err(StopReason::Rejected)?;
+        self.head_count += 1;
+        self.empty_lines = 0;
+        self.state = match head.body {
+            BodyFraming::Length(0) => FramingState::Head(0),
+            BodyFraming::Length(length) => FramingState::Length(length),
+            BodyFraming::Chunked => FramingState::Chunks(ChunkScanner::default()),
+        };
+        let (target, query) = match target {
+            RequestTarget::Unchanged => return Ok(length),
+            RequestTarget::Encoded(target) => (target, None),
+            RequestTarget::Split(path, query) => (path, Some(query.into())),
+        };
+        let mut replacement = rest[..head.target.start].to_vec();
+        replacement.extend(target);
+        replacement.extend_from_slice(&rest[head.target.end..length]);
+        Err(StopReason::Replaced {
+            length,
+            replacement: HeadReplacement {
+                head: replacement,
+                query,
+            },
+        })
+    }
+
+    fn parse_head(&self, head: &[u8]) -> Result<(ParsedHead, RequestTarget), HeadError> {
+        if head.len() > self.limits.bytes {
+            return Err(HeadError::TooLarge(self.limits.bytes));
+        }
+        let parsed = parse::parse_head(head, self.limits.headers)?;
+        let target = target::parse(&head[parsed.target.clone()])?;
+        Ok((parsed, target))
+    }
+}

@@ -1,0 +1,273 @@
+//! Wraps the transport of a connection with the head reader.
+
+use std::future::Future;
+use std::io;
+use std::mem::MaybeUninit;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::{Buf, BytesMut};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf, Take};
+use tokio::time::Sleep;
+
+use super::annotations::{AnnotationQueue, RequestAnnotation};
+use super::framing::{Framing, HeadLimits, StopReason};
+use crate::layers::HeadError;
+
+/// The size of each read while a head is incomplete.
+const READ_BYTES: usize = 8 << 10;
+/// The size of each read into the library's buffer, which fits the largest head after percent-encoding. Larger reads
+/// would leave the processor's cache before the library consumes them, which made large bodies 5 to 10 % slower.
+const PASSTHROUGH_READ_BYTES: u64 = 64 << 10;
+/// A placeholder for a refused head. Its response closes the connection.
+const PLACEHOLDER_HEAD: &[u8] = b"GET / HTTP/1.1\r\nconnection: close\r\n\r\n";
+/// The time and the number of bytes for which a closing connection keeps reading from its client. Otherwise the system
+/// would reset the connection and discard the response.
+const LINGER: Duration = Duration::from_secs(1);
+const LINGER_BYTES_MAX: usize = 16 << 20;
+
+/// Passes bytes through if the HTTP library can parse them, and replaces or refuses heads that it cannot.
+pub struct HeadReader<T> {
+    /// The limit is set before each read into the library's buffer.
+    stream: Take<T>,
+    framing: Framing,
+    annotations: Arc<AnnotationQueue>,
+    header_timeout: Duration,
+    /// Bytes that were read but not parsed: an incomplete head, or the bytes after a replaced one.
+    unparsed: BytesMut,
+    /// Bytes to return before anything else.
+    ready: BytesMut,
+    state: ReaderState,
+    linger: Linger,
+}
+
+/// The state of the reader.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ReaderState {
+    Open,
+    /// A head was refused.
+    Rejected,
+    /// A chunked body was invalid.
+    InvalidBody,
+}
+
+#[derive(Default)]
+struct Linger {
+    is_shut_down: bool,
+    timer: Option<Pin<Box<Sleep>>>,
+    bytes: usize,
+}
+
+impl<T: AsyncRead> HeadReader<T> {
+    /// `header_timeout` appears in the error for a head that took too long.
+    pub fn new(
+        stream: T,
+        limits: HeadLimits,
+        header_timeout: Duration,
+        annotations: Arc<AnnotationQueue>,
+    ) -> Self {
+        Self {
+            stream: stream.take(PASSTHROUGH_READ_BYTES),
+            framing: Framing::new(limits),
+            annotations,
+            header_timeout,
+            unparsed: BytesMut::new(),
+            ready: BytesMut::new(),
+            state: ReaderState::Open,
+            linger: Linger::default(),
+        }
+    }
+
+    /// Handles the bytes after those that were passed through.
+    fn handle_stop(&mut self, rest: &[u8], stop: StopReason) {
+        match stop {
+            StopReason::Incomplete => self.unparsed.extend_from_slice(rest),
+            StopReason::Replaced {
+                length,
+                replacement,
+            } => {
+                self.unparsed.extend_from_slice(&rest[length..]);
+                self.ready.extend_from_slice(&replacement.head);
+                if let Some(query) = replacement.query {
+                    self.annotations
+                        .add(self.framing.head_count(), RequestAnnotation::Query(query));
+                }
+            }
+            StopReason::Rejected(error) => self.reject(error),
+            StopReason::InvalidBody => self.state = ReaderState::InvalidBody,
+        }
+        let in_head = self.framing.is_in_head() && !self.unparsed.is_empty();
+        self.annotations.set_in_head(in_head);
+    }
+
+    fn reject(&mut self, error: HeadError) {
+        self.framing.end();
+        self.annotations.add(
+            self.framing.head_count(),
+            RequestAnnotation::Rejected(error),
+        );
+        self.ready.extend_from_slice(PLACEHOLDER_HEAD);
+        self.unparsed.clear();
+        self.state = ReaderState::Rejected;
+    }
+
+    /// Parses buffered bytes; returns false if more are needed.
+    fn scan_buffered(&mut self) -> bool {
+        let unparsed = std::mem::take(&mut self.unparsed);
+        let scan = self.framing.scan(&unparsed);
+        if scan.bytes == 0 && scan.stop == StopReason::Incomplete {
+            // Nothing was consumed.
+            self.unparsed = unparsed;
+            return false;
+        }
+        let mut rest = unparsed;
+        let passed = rest.split_to(scan.bytes);
+        match self.ready.is_empty() {
+            true => self.ready = passed,
+            false => self.ready.extend_from_slice(&passed),
+        }
+        self.handle_stop(&rest, scan.stop);
+        true
+    }
+
+    /// Returns ready bytes to the library.
+    fn copy_ready(&mut self, out: &mut ReadBuf<'_>) {
+        let count = self.ready.len().min(out.remaining());
+        out.put_slice(&self.ready[..count]);
+        self.ready.advance(count);
+    }
+}
+
+impl<T: AsyncRead + Unpin> HeadReader<T> {
+    /// Reads directly into the library's buffer and removes the bytes that must not pass.
+    fn poll_read_through(
+        &mut self,
+        context: &mut Context<'_>,
+        out: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<bool>> {
+        let before = out.filled().len();
+        self.stream.set_limit(PASSTHROUGH_READ_BYTES);
+        ready!(Pin::new(&mut self.stream).poll_read(context, out))?;
+        let received = &out.filled()[before..];
+        if received.is_empty() {
+            return Poll::Ready(Ok(true));
+        }
+        let scan = self.framing.scan(received);
+        if scan.bytes < received.len() || scan.stop != StopReason::Incomplete {
+            self.handle_stop(&received[scan.bytes..], scan.stop);
+            out.set_filled(before + scan.bytes);
+        }
+        Poll::Ready(Ok(scan.bytes > 0))
+    }
+
+    /// Reads more of an incomplete head; returns false at the end of the stream.
+    fn poll_read_more(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
+        let mut storage = [const { MaybeUninit::<u8>::uninit() }; READ_BYTES];
+        let mut buffer = ReadBuf::uninit(&mut storage);
+        ready!(Pin::new(self.stream.get_mut()).poll_read(context, &mut buffer))?;
+        self.unparsed.extend_from_slice(buffer.filled());
+        Poll::Ready(Ok(!buffer.filled().is_empty()))
+    }
+
+    /// Keeps reading from the client until it stops sending, or for a limited time.
+    fn poll_linger(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let linger = &mut self.linger;
+        let timer = linger
+            .timer
+            .get_or_insert_with(|| Box::pin(tokio::time::sleep(LINGER)));
+        let mut storage = [const { MaybeUninit::<u8>::uninit() }; READ_BYTES];
+        while timer.as_mut().poll(context).is_pending() && linger.bytes < LINGER_BYTES_MAX {
+            let mut buffer = ReadBuf::uninit(&mut storage);
+            match ready!(Pin::new(self.stream.get_mut()).poll_read(context, &mut buffer)) {
+                Ok(()) if buffer.filled().is_empty() => break,
+                Ok(()) => linger.bytes += buffer.filled().len(),
+                // The client is gone.
+                Err(_error) => break,
+            }
+        }
+        Poll::Ready(())
+    }
+}
+
+impl<T: AsyncRead + Unpin> AsyncRead for HeadReader<T> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        out: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        loop {
+            if !this.ready.is_empty() {
+                this.copy_ready(out);
+                return Poll::Ready(Ok(()));
+            }
+            match this.state {
+                ReaderState::Open => {}
+                // The response closes the connection. An end of stream would make the library think that the client had
+                // disconnected.
+                ReaderState::Rejected => return Poll::Pending,
+                ReaderState::InvalidBody => {
+                    let message = "invalid chunked encoding in the request body";
+                    return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, message)));
+                }
+            }
+            if this.unparsed.is_empty() {
+                if ready!(this.poll_read_through(context, out))? {
+                    return Poll::Ready(Ok(()));
+                }
+                continue;
+            }
+            if this.scan_buffered() {
+                continue;
+            }
+            if this.annotations.is_expired() && this.framing.is_in_head() {
+                this.reject(HeadError::Timeout(this.header_timeout));
+                continue;
+            }
+            if !ready!(this.poll_read_more(context))? {
+                // The client disconnected in the middle of a head.
+                return Poll::Ready(Ok(()));
+            }
+        }
+    }
+}
+
+impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for HeadReader<T> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(self.stream.get_mut()).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(self.stream.get_mut()).poll_write_vectored(context, parts)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.get_ref().is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(self.stream.get_mut()).poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        if !this.linger.is_shut_down {
+            ready!(Pin::new(this.stream.get_mut()).poll_shutdown(context))?;
+            this.linger.is_shut_down = true;
+        }
+        if this.state != ReaderState::Open || this.framing.is_in_body() {
+            ready!(this.poll_linger(context));
+        }
+        Poll::Ready(Ok(()))
+    }
+}

@@ -1,0 +1,114 @@
+//! Collects rejected lines: their number, reasons and positions.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{self, Write};
+
+use client::output::{format_count, warn};
+
+/// The number of reasons to print.
+const MAX_PRINTED_REASONS: usize = 10;
+/// The number of distinct reasons to track.
+const MAX_REASONS: usize = 1000;
+/// The number of requests that are split and retried to locate rejected lines.
+const MAX_BISECTIONS: u32 = 2000;
+
+/// The lines that were rejected for a reason.
+struct ReasonStats {
+    /// The first such line.
+    first_line: u64,
+    line_count: u64,
+}
+
+/// All rejected lines.
+#[derive(Default)]
+pub struct RejectedLines {
+    /// The file that collects them.
+    file: Option<File>,
+    reasons: HashMap<String, ReasonStats>,
+    line_count: u64,
+    bisections: u32,
+}
+
+impl RejectedLines {
+    pub fn new(file: Option<File>) -> Self {
+        Self {
+            file,
+            ..Self::default()
+        }
+    }
+
+    /// Returns true if a rejected line should be located within its request. This is only worthwhile while its reason
+    /// would still be shown.
+    pub fn should_bisect(&mut self) -> bool {
+        let is_reported = self.file.is_some() || self.reasons.len() < MAX_PRINTED_REASONS;
+        self.bisections += u32::from(is_reported);
+        is_reported && self.bisections <= MAX_BISECTIONS
+    }
+
+    /// Records `line_count` rejected lines with the same reason. `text` starts at line `line_number` of the file.
+    ///
+    /// # Errors
+    /// When the lines cannot be saved.
+    pub fn record(
+        &mut self,
+        reason: &str,
+        line_number: u64,
+        line_count: u64,
+        text: &[u8],
+    ) -> io::Result<()> {
+        self.line_count += line_count;
+        if let Some(stats) = self.reasons.get_mut(reason) {
+            stats.first_line = stats.first_line.min(line_number);
+            stats.line_count += line_count;
+        } else if self.reasons.len() < MAX_REASONS {
+            let first_line = line_number;
+            self.reasons.insert(
+                reason.to_string(),
+                ReasonStats {
+                    first_line,
+                    line_count,
+                },
+            );
+        }
+        let Some(file) = &mut self.file else {
+            return Ok(());
+        };
+        writeln!(file, "# line {line_number}: {}", reason.replace('\n', " "))?;
+        file.write_all(text)
+    }
+
+    /// The first reasons, each with its first line and the number of its lines.
+    pub fn first_reasons(&self) -> Vec<(u64, u64, String)> {
+        let reasons = self.reasons.iter();
+        let mut reasons: Vec<_> = reasons
+            .map(|(text, reason)| (reason.first_line, reason.line_count, text.clone()))
+            .collect();
+        reasons.sort();
+        reasons.truncate(MAX_PRINTED_REASONS);
+        reasons
+    }
+
+    /// The number of rejected lines.
+    pub fn count(&self) -> u64 {
+        self.line_count
+    }
+
+    /// Prints the first reasons. Returns the number of rejected lines.
+    pub fn print_reasons(&self) -> u64 {
+        for (line, lines, text) in self.first_reasons() {
+            let suffix = match lines {
+                1 => String::new(),
+                lines => format!(" (and {})", format_count(lines - 1, "other")),
+            };
+            warn(&format!("line {line}: {text}{suffix}"));
+        }
+        if self.reasons.contains_key("invalid UTF-8") {
+            warn("use --encoding to set the character encoding of the file, such as windows-1252");
+        }
+        if self.reasons.len() > MAX_PRINTED_REASONS {
+            warn("and other reasons; use --rejected FILE to save all rejected lines");
+        }
+        self.line_count
+    }
+}

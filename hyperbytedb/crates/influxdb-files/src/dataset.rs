@@ -1,0 +1,112 @@
+//! The data of an InfluxDB: its schema, and its shards to be read one by one.
+
+use std::collections::HashSet;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use thiserror::Error;
+
+use crate::{Error, InfluxSource, Schema, Shard, backup, directory};
+
+/// The contents of an InfluxDB's directories, or of a backup.
+#[derive(Debug, Clone)]
+pub struct Dataset {
+    pub schema: Schema,
+    /// All live shards, including empty and unreadable ones, in the order of `meta.db`: by database, policy and time.
+    /// Retention policies that a backup does not cover have none.
+    pub shards: Vec<Shard>,
+    /// Everything found that is not in `shards`.
+    pub unread: Vec<UnreadPath>,
+    /// The time whose state a backup shows, in nanoseconds since 1970: of several backups, the oldest one that is the
+    /// newest of some shard. Without `-portable` it is a modification time, which copying may have changed. `None` for
+    /// directories.
+    pub taken_at: Option<i64>,
+    /// What the user should know, although nothing is known to be lost.
+    pub warnings: Vec<String>,
+    /// Databases and retention policies.
+    pub(crate) incomplete: HashSet<(String, String)>,
+}
+
+impl Dataset {
+    /// Whether `shards` is known to have all that InfluxDB held of a retention policy. Since every source has all of
+    /// `meta.db`, this is so for a policy that has no shards there or does not exist.
+    #[must_use]
+    pub fn is_complete(&self, database: &str, policy: &str) -> bool {
+        let is_meta_reliable = |unread: &UnreadPath| {
+            !matches!(
+                unread.reason,
+                UnreadReason::NewerThanMeta | UnreadReason::UnknownFields
+            )
+        };
+        self.unread.iter().all(is_meta_reliable)
+            && !self
+                .incomplete
+                .contains(&(database.to_string(), policy.to_string()))
+    }
+}
+
+/// A file or a directory that is not read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnreadPath {
+    pub path: PathBuf,
+    pub reason: UnreadReason,
+}
+
+impl UnreadPath {
+    /// Whether points that InfluxDB would show may be here. Those that it has dropped or expired are no loss.
+    #[must_use]
+    pub fn is_loss(&self) -> bool {
+        !matches!(self.reason, UnreadReason::NotInMeta | UnreadReason::Expired)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum UnreadReason {
+    #[error("the shard is not listed in meta.db, so InfluxDB does not read it either")]
+    NotInMeta,
+    #[error("the shard has expired: InfluxDB no longer reads it and is about to remove it")]
+    Expired,
+    #[error(
+        "the shard is newer than meta.db, or meta.db is corrupt: make the copy or the backup again"
+    )]
+    NewerThanMeta,
+    #[error("it contains unknown fields: it is corrupt, or from an InfluxDB later than 1.13")]
+    UnknownFields,
+    #[error(
+        "no manifest lists it: the backup did not finish, or another backup in the same second overwrote its manifest; repeat the backup in a separate directory"
+    )]
+    NotInManifest,
+    #[error("the backup did not finish: repeat it in a separate directory")]
+    Unfinished,
+}
+
+/// Reads the schema and finds the shards. Their points are read by [`Shard::read`].
+///
+/// # Errors
+/// When a directory is missing, a file cannot be read, or `meta.db` or a manifest is corrupt.
+pub fn open(source: &InfluxSource) -> Result<Dataset, Error> {
+    match source {
+        InfluxSource::Directories { meta, data, wal } => directory::open(meta, data, wal),
+        InfluxSource::Backup { path, scratch_dir } => backup::open(path, scratch_dir),
+    }
+}
+
+/// In nanoseconds since 1970.
+pub(crate) fn modified_at(metadata: &fs::Metadata) -> i64 {
+    let seconds = metadata.mtime().saturating_mul(1_000_000_000);
+    seconds.saturating_add(metadata.mtime_nsec())
+}
+
+pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Error> {
+    fs::read(path).map_err(Error::read(path))
+}
+
+/// The error of a schema that cannot be read.
+pub(crate) fn metadata_corrupt<E: ToString>(path: &Path) -> impl FnOnce(E) -> Error {
+    let path = path.to_path_buf();
+    move |error| Error::MetadataCorrupt {
+        path,
+        reason: error.to_string(),
+    }
+}

@@ -1,0 +1,254 @@
+//! The write-ahead log of a shard: what is not in TSM files yet. It is held in memory, as InfluxDB holds it.
+
+mod entry;
+
+use std::collections::HashMap;
+use std::path::Path;
+
+use crate::block::FieldPoints;
+use crate::codec::string;
+use crate::fingerprint::Fingerprint;
+use crate::{Corruption, FieldType, Values};
+
+/// The limits of one batch of a key's values: the number of values, and the bytes of strings.
+const MAX_BATCH_VALUES: usize = 1000;
+const MAX_BATCH_STRING_BYTES: usize = 1 << 20;
+
+/// The live values of a WAL: for each timestamp, the last write that was not deleted later. Each takes 24 bytes, a
+/// string also its text and 8 more bytes, and each key its text and 24 bytes.
+#[derive(Debug, Default)]
+pub(crate) struct ShardWal {
+    /// In the order of keys.
+    keys: Vec<WalKey>,
+    /// In the order of keys and times.
+    values: Vec<WalValue>,
+    strings: StringArena,
+    /// The current key, and where its values start.
+    next_key: usize,
+    next_value: usize,
+    /// Of the segments that are not empty.
+    pub fingerprint: Fingerprint,
+}
+
+type WalKey = (Box<[u8]>, FieldType);
+
+#[derive(Debug)]
+struct WalValue {
+    /// The ID of the key.
+    key: u32,
+    /// How many values were written before this one.
+    sequence: u32,
+    time: i64,
+    /// The bits of a number, or the index of a string.
+    bits: u64,
+}
+
+/// Concatenated strings.
+#[derive(Debug, Default)]
+struct StringArena {
+    bytes: Vec<u8>,
+    ends: Vec<u64>,
+}
+
+impl StringArena {
+    fn get(&self, index: u64) -> &[u8] {
+        let index = index as usize;
+        let start = index
+            .checked_sub(1)
+            .map_or(0, |previous| self.ends[previous]);
+        &self.bytes[start as usize..self.ends[index] as usize]
+    }
+}
+
+/// Values of one key that are still to be read.
+#[derive(Debug)]
+pub(crate) struct WalCursor {
+    next: usize,
+    end: usize,
+}
+
+impl ShardWal {
+    /// The current key and the type of its values. `None` at the end. A key with two types comes twice.
+    pub fn current(&self) -> Option<(&[u8], FieldType)> {
+        let (key, field_type) = self.keys.get(self.next_key)?;
+        Some((key, *field_type))
+    }
+
+    /// Gives the values of the current key and moves to the next one.
+    pub fn take(&mut self) -> WalCursor {
+        let key = self.next_key as u32;
+        let remaining = &self.values[self.next_value..];
+        let start = self.next_value;
+        self.next_value += remaining.partition_point(|value| value.key == key);
+        self.next_key += 1;
+        WalCursor {
+            next: start,
+            end: self.next_value,
+        }
+    }
+}
+
+impl WalCursor {
+    /// The time of the first value.
+    pub fn next_time(&self, wal: &ShardWal) -> Option<i64> {
+        let value = wal.values[..self.end].get(self.next)?;
+        Some(value.time)
+    }
+
+    /// Replaces the points by the next ones. Returns how many strings were not UTF-8.
+    pub fn read(&mut self, wal: &ShardWal, points: &mut FieldPoints) -> usize {
+        points.clear();
+        let mut invalid_count = 0;
+        let end = self.end.min(self.next + MAX_BATCH_VALUES);
+        for value in &wal.values[self.next..end] {
+            points.times.push(value.time);
+            match &mut points.values {
+                Values::Float(values) => values.push(f64::from_bits(value.bits)),
+                Values::Integer(values) => values.push(value.bits as i64),
+                Values::Boolean(values) => values.push(value.bits != 0),
+                Values::Unsigned(values) => values.push(value.bits),
+                Values::String(values) => {
+                    let is_utf8 = string::push(values, wal.strings.get(value.bits));
+                    invalid_count += usize::from(!is_utf8);
+                }
+            }
+            if points.values.string_bytes() > MAX_BATCH_STRING_BYTES {
+                break;
+            }
+        }
+        self.next += points.times.len();
+        invalid_count
+    }
+}
+
+/// Builds a [`ShardWal`] from its segments.
+#[derive(Debug, Default)]
+pub(crate) struct WalReader {
+    /// The ID of each key. The last byte of a key is its field type.
+    keys: HashMap<Box<[u8]>, u32, foldhash::fast::RandomState>,
+    values: Vec<WalValue>,
+    strings: StringArena,
+    deletes: Vec<WalDelete>,
+    /// Reused for the data of entries, and for keys that are looked up.
+    buffer: Vec<u8>,
+    key_buffer: Vec<u8>,
+    fingerprint: Fingerprint,
+}
+
+/// A range of times deleted from a key.
+#[derive(Debug)]
+struct WalDelete {
+    key: u32,
+    /// How many values were written before.
+    sequence: u32,
+    min: i64,
+    max: i64,
+}
+
+impl WalReader {
+    /// Reads a segment; segments come in the order of their names. A torn write at the end of the last segment is not
+    /// corruption.
+    pub fn read_segment(
+        &mut self,
+        path: &Path,
+        bytes: &[u8],
+        is_last: bool,
+        corruptions: &mut Vec<Corruption>,
+    ) {
+        if !bytes.is_empty() {
+            self.fingerprint.add(bytes);
+        }
+        let mut start = 0;
+        while start < bytes.len() {
+            let reason = match self.read_entry(&bytes[start..]) {
+                Ok(length) => {
+                    start += length;
+                    continue;
+                }
+                Err(reason) => reason,
+            };
+            let next = (start + 1..bytes.len()).find(|next| self.can_resume_at(&bytes[*next..]));
+            if next.is_some() || !is_last {
+                corruptions.push(Corruption {
+                    file: path.to_path_buf(),
+                    key: String::new(),
+                    offset: start as u64,
+                    times: None,
+                    reason,
+                });
+            }
+            start = next.unwrap_or(bytes.len());
+        }
+    }
+
+    /// Whether a valid write entry starts here, after corruption. Its values are discarded.
+    fn can_resume_at(&mut self, bytes: &[u8]) -> bool {
+        let original_len = self.values.len();
+        let is_valid = entry::is_write(bytes) && self.read_entry(bytes).is_ok();
+        let is_valid = is_valid && self.values.len() > original_len;
+        self.values.truncate(original_len);
+        is_valid
+    }
+
+    /// Puts the values in order and leaves out what was overwritten or deleted.
+    pub fn finish(mut self) -> ShardWal {
+        self.apply_deletes();
+        let Self {
+            keys,
+            mut values,
+            strings,
+            fingerprint,
+            ..
+        } = self;
+        let mut keys: Vec<(WalKey, u32)> = keys
+            .into_iter()
+            .filter_map(|(key, id)| Some((split_typed_key(&key)?, id)))
+            .collect();
+        keys.sort_unstable();
+        let mut sorted_indexes = vec![0; keys.len()];
+        for (index, (_, id)) in keys.iter().enumerate() {
+            sorted_indexes[*id as usize] = index as u32;
+        }
+        for value in &mut values {
+            value.key = sorted_indexes[value.key as usize];
+        }
+        values.sort_unstable_by_key(|value| (value.key, value.time, u32::MAX - value.sequence));
+        values.dedup_by_key(|value| (value.key, value.time));
+        ShardWal {
+            keys: keys.into_iter().map(|(key, _)| key).collect(),
+            values,
+            strings,
+            next_key: 0,
+            next_value: 0,
+            fingerprint,
+        }
+    }
+
+    /// Removes the values that were deleted after they were written.
+    fn apply_deletes(&mut self) {
+        let mut deleted: HashMap<u32, Vec<&WalDelete>> = HashMap::new();
+        for range in &self.deletes {
+            deleted.entry(range.key).or_default().push(range);
+        }
+        if deleted.is_empty() {
+            return;
+        }
+        self.values.retain(|value| {
+            let is_deleted = |range: &&WalDelete| {
+                range.sequence > value.sequence && (range.min..=range.max).contains(&value.time)
+            };
+            let ranges = deleted.get(&value.key);
+            !ranges.is_some_and(|ranges| ranges.iter().any(is_deleted))
+        });
+    }
+}
+
+/// Splits a key of the ID map into the WAL key and its field type.
+fn split_typed_key(key: &[u8]) -> Option<WalKey> {
+    let (field_type, key) = key.split_last()?;
+    let field_type = FieldType::ALL.get(usize::from(*field_type))?;
+    Some((key.into(), *field_type))
+}
+
+#[cfg(test)]
+mod tests;

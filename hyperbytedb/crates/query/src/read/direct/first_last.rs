@@ -1,0 +1,351 @@
+//! Computes `first` and `last` of whole series. Reads only the ends of the series, and only from sources that may
+//! contain them.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow_array::Array;
+use storage::{
+    ColumnId, FileHandle, FilePart, ReadView, Rows, RunPart, SeriesId, SeriesSet, SortedRun,
+};
+
+use super::units::{ScanUnit, ScanUnits, map_units};
+use crate::context::QueryContext;
+use crate::error::QueryError;
+use crate::read::cost::{SINGLE_ROW_COST, UNIT_ROWS, VALUES_PER_COST_UNIT};
+use crate::scan::{AggregateCall, AggregateFunction, ScanOutput};
+
+/// One end of a series.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SeriesEnd {
+    First,
+    Last,
+}
+
+impl SeriesEnd {
+    /// How close a time is to the end; larger is closer.
+    pub fn closeness(self, time: i64) -> i64 {
+        match self {
+            SeriesEnd::First => !time,
+            SeriesEnd::Last => time,
+        }
+    }
+}
+
+/// The end that contains every requested value; `None` if the scan needs other rows too.
+#[must_use]
+pub fn required_end(output: &ScanOutput) -> Option<SeriesEnd> {
+    let ScanOutput::Aggregates {
+        window: None,
+        calls,
+    } = output
+    else {
+        return None;
+    };
+    let all = |function| {
+        calls
+            .iter()
+            .all(|call: &AggregateCall| call.function == function)
+    };
+    match () {
+        () if all(AggregateFunction::Last) => Some(SeriesEnd::Last),
+        () if all(AggregateFunction::First) => Some(SeriesEnd::First),
+        () => None,
+    }
+}
+
+/// The cost of reading the ends of this many series, in rows.
+#[must_use]
+pub fn cost(series: u64) -> u64 {
+    series * SINGLE_ROW_COST
+}
+
+/// A source that may contain ends.
+pub enum EndSource {
+    File(Arc<FileHandle>),
+    Run(SortedRun),
+    /// A time slice in which sources overlap.
+    Slice((i64, i64)),
+}
+
+/// Reads the rows at the ends of all series, and possibly more.
+///
+/// Reads the sources that reach closest to the end first. Once a series has a value in each column there, sources that
+/// do not reach as far are skipped for it. If all servers report regularly, this reads only the last of many files.
+///
+/// # Errors
+/// When a file is missing or corrupt, or the scan reads too much for a request that runs inline.
+pub fn read(
+    units: &ScanUnits,
+    end: SeriesEnd,
+    context: &QueryContext,
+) -> Result<Vec<Arc<Rows>>, QueryError> {
+    let columns = units.layout.column_ids().len();
+    let sources = sources_by_closeness(&units.view, end);
+    let mut view = units.view.clone();
+    let mut completed = CompletedSeries::new(end, columns);
+    let mut result = Vec::new();
+    let mut total_cost = 0;
+    for (closeness, source) in sources {
+        let done_series = completed.take_completed(closeness);
+        if !done_series.is_empty() {
+            let remaining = view.series() - done_series;
+            if remaining.is_empty() {
+                break;
+            }
+            view = view.for_series(remaining);
+        }
+        let source_units = split_source(&view, source)?;
+        total_cost += source_units
+            .iter()
+            .map(|unit| unit_cost(&view, unit))
+            .sum::<u64>();
+        context
+            .scan_budget
+            .check(total_cost / VALUES_PER_COST_UNIT)?;
+        let unit_rows = map_units(&source_units, units.threads, context, |unit| match unit {
+            ScanUnit::Slice(slice) => Ok(vec![units.read_slice(
+                &view,
+                *slice,
+                &context.scan_budget,
+            )?]),
+            unit => units.read(unit, &context.scan_budget),
+        })?;
+        for rows in unit_rows.into_iter().flatten() {
+            completed.record(&rows);
+            result.push(rows);
+        }
+    }
+    Ok(result)
+}
+
+/// The sources that may contain ends and how close to the end they reach, closest first.
+pub fn sources_by_closeness(view: &ReadView, end: SeriesEnd) -> Vec<(i64, EndSource)> {
+    let unmerged_ranges = view.unmerged_ranges();
+    let source_closeness = |min: i64, max: i64| {
+        let overlaps = unmerged_ranges
+            .iter()
+            .filter(|(from, to)| *from <= max && min <= *to)
+            .map(|(from, to)| match end {
+                SeriesEnd::First => end.closeness(min.max(*from)),
+                SeriesEnd::Last => end.closeness(max.min(*to)),
+            });
+        overlaps.max()
+    };
+    let mut sources = Vec::new();
+    for file in &view.files {
+        if let Some(closeness) = source_closeness(file.min_time, file.max_time) {
+            sources.push((closeness, EndSource::File(file.clone())));
+        }
+    }
+    for run in &view.runs {
+        if let Some(closeness) = source_closeness(run.min_time, run.max_time) {
+            sources.push((closeness, EndSource::Run(run.clone())));
+        }
+    }
+    for slice in view.merge_slices() {
+        let closest_time = match end {
+            SeriesEnd::First => slice.0,
+            SeriesEnd::Last => slice.1,
+        };
+        sources.push((end.closeness(closest_time), EndSource::Slice(slice)));
+    }
+    sources.sort_by_key(|(closeness, _)| std::cmp::Reverse(*closeness));
+    sources
+}
+
+/// Splits a source into units, restricted to the series of the view.
+pub fn split_source(view: &ReadView, source: EndSource) -> Result<Vec<ScanUnit>, QueryError> {
+    Ok(match source {
+        EndSource::Slice(slice) => vec![ScanUnit::Slice(slice)],
+        EndSource::Run(run) => {
+            let units = view.run_parts(&run, UNIT_ROWS);
+            units.into_iter().map(ScanUnit::Run).collect()
+        }
+        EndSource::File(file) => {
+            let units = view.file_parts(&file, UNIT_ROWS)?;
+            units.into_iter().map(ScanUnit::File).collect()
+        }
+    })
+}
+
+/// The cost of reading a unit, in rows.
+pub fn unit_cost(view: &ReadView, unit: &ScanUnit) -> u64 {
+    match unit {
+        ScanUnit::File(unit) => cost(unit.series_count() as u64),
+        ScanUnit::Merge(unit) => unit.rows,
+        // Rows in memory need no decoding.
+        ScanUnit::Run(unit) => unit.ranges.len() as u64,
+        ScanUnit::Slice(slice) => view.estimate_slice_rows(*slice),
+    }
+}
+
+/// The series whose ends were found.
+struct CompletedSeries {
+    end: SeriesEnd,
+    columns: usize,
+    /// How close to the end each series has a value in every column.
+    closeness: HashMap<SeriesId, i64>,
+}
+
+impl CompletedSeries {
+    fn new(end: SeriesEnd, columns: usize) -> Self {
+        Self {
+            end,
+            columns,
+            closeness: HashMap::new(),
+        }
+    }
+
+    /// Records the rows that were read.
+    fn record(&mut self, rows: &Rows) {
+        if rows.columns.len() < self.columns {
+            return;
+        }
+        for (series, range) in rows.by_series() {
+            let column_closeness = rows.columns.iter().map(|column| {
+                let mut row_indices = range.clone();
+                let row = match self.end {
+                    SeriesEnd::First => row_indices.find(|row| column.values.is_valid(*row)),
+                    SeriesEnd::Last => row_indices.rfind(|row| column.values.is_valid(*row)),
+                };
+                row.map(|row| self.end.closeness(rows.times[row]))
+            });
+            // `None` is the smallest, so a single column without a value leaves the series incomplete.
+            if let Some(Some(closeness)) = column_closeness.min() {
+                let best = self.closeness.entry(series).or_insert(closeness);
+                *best = closeness.max(*best);
+            }
+        }
+    }
+
+    /// Removes and returns the series that need nothing from sources that reach only this close to the end.
+    fn take_completed(&mut self, source_closeness: i64) -> SeriesSet {
+        let mut done = SeriesSet::new();
+        self.closeness.retain(|series, closeness| {
+            let is_done = *closeness > source_closeness;
+            if is_done {
+                done.insert(*series);
+            }
+            !is_done
+        });
+        done
+    }
+}
+
+/// The rows at the ends of a unit's series. `None` if these rows do not suffice: a field has no value there, the times
+/// are outside the query's range, or the rows must be merged with others.
+///
+/// # Errors
+/// When the file is missing or corrupt.
+pub fn read_file_ends(
+    view: &ReadView,
+    unit: &FilePart,
+    end: SeriesEnd,
+    columns: &[ColumnId],
+) -> Result<Option<Rows>, QueryError> {
+    let rows = view.read_part(&unit.first_or_last_rows(end == SeriesEnd::Last, 1), columns)?;
+    Ok(covers_all_series(&rows, unit.series_count(), &view.windows).then_some(rows))
+}
+
+/// As [`read_file_ends`], for a run in memory whose rows need no merging.
+#[must_use]
+pub fn read_run_ends(unit: &RunPart, end: SeriesEnd, columns: &[ColumnId]) -> Option<Rows> {
+    let rows = unit
+        .first_or_last_rows(end == SeriesEnd::Last, 1)
+        .read(columns);
+    // Rows omit the columns in which none of them has a value.
+    let is_missing =
+        |id: &ColumnId| unit.run.rows.column(*id).is_some() && rows.column(*id).is_none();
+    if columns.iter().any(is_missing) {
+        return None;
+    }
+    covers_all_series(&rows, rows.len(), &[]).then_some(rows)
+}
+
+/// Returns true if each series has a row outside the windows with a value in every column.
+fn covers_all_series(rows: &Rows, series: usize, windows: &[(i64, i64)]) -> bool {
+    let is_merged = |time: &i64| windows.iter().any(|(from, to)| from <= time && time <= to);
+    if rows.times.iter().any(is_merged) {
+        return false;
+    }
+    let has_value = |range: &Range<usize>| {
+        rows.columns
+            .iter()
+            .all(|column| match column.values.nulls() {
+                None => true,
+                Some(nulls) => nulls.slice(range.start, range.len()).null_count() < range.len(),
+            })
+    };
+    let mut series_seen = 0;
+    for (_, range) in rows.by_series() {
+        if !has_value(&range) {
+            return false;
+        }
+        series_seen += 1;
+    }
+    series_seen == series
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use arrow_array::Int64Array;
+    use std::sync::Arc;
+    use storage::{Column, Versions};
+
+    fn rows(series: Vec<u32>, values: Vec<Option<i64>>) -> Rows {
+        Rows {
+            times: vec![0; series.len()],
+            series,
+            versions: Versions::Uniform(storage::Version(1)),
+            columns: vec![Column {
+                id: 0,
+                values: Arc::new(Int64Array::from(values)),
+                value_versions: None,
+            }],
+        }
+    }
+
+    #[test]
+    fn covers_all_series_needs_value_in_each_series() {
+        let input = rows(vec![1, 2], vec![Some(1), Some(2)]);
+        assert!(covers_all_series(&input, 2, &[]));
+        assert!(covers_all_series(&input, 2, &[(1, 9)]));
+        assert!(!covers_all_series(&input, 2, &[(-1, 0)]));
+        assert!(!covers_all_series(&input, 3, &[]));
+        assert!(!covers_all_series(
+            &rows(vec![1, 2], vec![Some(1), None]),
+            2,
+            &[]
+        ));
+        assert!(covers_all_series(&rows(vec![], vec![]), 0, &[]));
+    }
+
+    /// A series is complete up to its farthest column, and only for sources that do not reach as close to the end.
+    #[test]
+    fn series_completes_once_every_column_has_value() {
+        let mut input = rows(vec![1, 1, 2, 3], vec![Some(1), None, None, Some(4)]);
+        input.times = vec![10, 20, 30, 40];
+        let mut last = CompletedSeries::new(SeriesEnd::Last, 1);
+        last.record(&input);
+        assert_eq!(last.take_completed(10), [3].into());
+        assert_eq!(last.take_completed(9), [1].into());
+        assert!(last.take_completed(0).is_empty());
+        let mut two_columns = CompletedSeries::new(SeriesEnd::Last, 2);
+        two_columns.record(&input);
+        assert!(two_columns.take_completed(0).is_empty());
+        let mut first = CompletedSeries::new(SeriesEnd::First, 1);
+        first.record(&input);
+        assert!(
+            first
+                .take_completed(SeriesEnd::First.closeness(10))
+                .is_empty()
+        );
+        assert_eq!(
+            first.take_completed(SeriesEnd::First.closeness(11)),
+            [1].into()
+        );
+    }
+}

@@ -1,0 +1,289 @@
+//! Reads the first or the last rows of each group, for `LIMIT`. Reads only the ends of the series, and only
+//! from sources that may contain such rows.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use storage::{ColumnId, FilePart, ReadView, Rows, RunPart, SeriesId, SeriesSet};
+
+use super::first_last::{self, SeriesEnd};
+use super::groups::{NO_GROUP, SeriesGroups};
+use super::units::{ScanUnit, ScanUnits, map_units};
+use crate::context::QueryContext;
+use crate::error::QueryError;
+use crate::read::cost::{SINGLE_ROW_COST, VALUES_PER_COST_UNIT};
+use crate::scan::{Scan, ScanOutput};
+
+/// The factor by which more rows of a series are read if too few of the previous ones have a requested field.
+const GROWTH_FACTOR: u64 = 16;
+
+/// The rows of each group that are nearest to one end of time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LimitScan {
+    end: SeriesEnd,
+    /// The number of rows of each group.
+    limit: u64,
+}
+
+impl LimitScan {
+    /// The rows that suffice for a scan without a filter; `None` if the scan needs all rows, or reading the ends of
+    /// its series is no faster.
+    #[must_use]
+    pub fn for_scan(scan: &Scan, view: &ReadView) -> Option<Self> {
+        let ScanOutput::Rows {
+            limit: Some(limit),
+            top_n: None,
+            ..
+        } = scan.output
+        else {
+            return None;
+        };
+        let end = if scan.descending {
+            SeriesEnd::Last
+        } else {
+            SeriesEnd::First
+        };
+        let cost = limit.saturating_add(SINGLE_ROW_COST);
+        let cost = cost.saturating_mul(view.series().len());
+        (cost < view.estimate_slice_rows(view.time)).then_some(Self { end, limit })
+    }
+
+    /// The maximum number of rows that are read of each source.
+    #[must_use]
+    pub fn max_rows(self, view: &ReadView) -> u64 {
+        self.limit.saturating_mul(view.series().len())
+    }
+
+    /// Reads the rows, and possibly more.
+    ///
+    /// Reads the sources that reach closest to the end first, and skips a group in the others once it has enough rows
+    /// that are closer.
+    ///
+    /// # Errors
+    /// When a file is missing or corrupt, or the scan reads too much for a request that runs inline.
+    pub fn read(
+        self,
+        units: &ScanUnits,
+        groups: &SeriesGroups,
+        context: &QueryContext,
+    ) -> Result<Vec<Arc<Rows>>, QueryError> {
+        let columns = units.layout.column_ids();
+        let budget = &context.scan_budget;
+        let mut view = units.view.clone();
+        let mut progress = GroupProgress::new(self, groups);
+        let mut result = Vec::new();
+        let mut total_cost = 0;
+        for (closeness, source) in first_last::sources_by_closeness(&units.view, self.end) {
+            if progress.mark_complete(closeness) {
+                let mut remaining = view.series();
+                remaining -= progress.complete_series(&remaining);
+                if remaining.is_empty() {
+                    break;
+                }
+                view = view.for_series(remaining);
+            }
+            let source_units = first_last::split_source(&view, source)?;
+            total_cost += source_units
+                .iter()
+                .map(|unit| first_last::unit_cost(&view, unit))
+                .sum::<u64>();
+            budget.check(total_cost / VALUES_PER_COST_UNIT)?;
+            let rows = map_units(&source_units, units.threads, context, |unit| {
+                let rows = match unit {
+                    ScanUnit::Slice(slice) => {
+                        return Ok(vec![units.read_slice(&view, *slice, budget)?]);
+                    }
+                    ScanUnit::File(part) => self.read_part(part, &view, &columns)?,
+                    ScanUnit::Run(part) => self.read_part(part, &view, &columns)?,
+                    ScanUnit::Merge(_) => return units.read(unit, budget),
+                };
+                for rows in &rows {
+                    budget.add(rows.len() as u64, rows.data_bytes() as u64);
+                }
+                Ok(rows)
+            })?;
+            for rows in rows.into_iter().flatten() {
+                progress.record(&rows);
+                result.push(rows);
+            }
+        }
+        Ok(result)
+    }
+
+    /// The nearest rows of each series of a part. Reads more rows of a series whose rows lack all requested fields, or
+    /// are merged with others.
+    fn read_part<P: SourcePart>(
+        self,
+        part: &P,
+        view: &ReadView,
+        columns: &[ColumnId],
+    ) -> Result<Vec<Arc<Rows>>, QueryError> {
+        let mut result = Vec::new();
+        let mut remaining = part.for_series(
+            &part
+                .series_rows()
+                .iter()
+                .map(|(series, _)| *series)
+                .collect(),
+        );
+        let mut limit = self.limit;
+        loop {
+            let ends = remaining.ends(self.end == SeriesEnd::Last, limit);
+            let rows = ends.read(view, columns)?;
+            let complete = self.complete_series(&rows, &remaining, &ends);
+            let incomplete = remaining
+                .series_rows()
+                .into_iter()
+                .map(|(series, _)| series);
+            let incomplete: SeriesSet = incomplete
+                .filter(|series| !complete.contains(*series))
+                .collect();
+            if incomplete.is_empty() {
+                result.push(Arc::new(rows));
+                return Ok(result);
+            }
+            let complete_ranges = rows
+                .by_series()
+                .filter(|(series, _)| complete.contains(*series));
+            let complete_ranges: Vec<_> = complete_ranges.map(|(_, range)| range).collect();
+            result.push(Arc::new(rows.take_ranges(&complete_ranges, None)));
+            remaining = remaining.for_series(&incomplete);
+            limit = limit.saturating_mul(GROWTH_FACTOR);
+        }
+    }
+
+    /// The series of which enough rows were read, or all.
+    fn complete_series<P: SourcePart>(self, rows: &Rows, part: &P, ends: &P) -> SeriesSet {
+        let mut complete: SeriesSet = part
+            .series_rows()
+            .into_iter()
+            .zip(ends.series_rows())
+            .filter(|((_, total_rows), (_, rows_read))| total_rows == rows_read)
+            .map(|((series, _), _)| series)
+            .collect();
+        for (series, range) in rows.by_series() {
+            if range.len() as u64 >= self.limit
+                && range.filter(|row| has_value(rows, *row)).count() as u64 >= self.limit
+            {
+                complete.insert(series);
+            }
+        }
+        complete
+    }
+}
+
+/// Returns true if a row has a value in one of the columns.
+fn has_value(rows: &Rows, row: usize) -> bool {
+    use arrow_array::Array;
+    rows.columns
+        .iter()
+        .any(|column| column.values.is_valid(row))
+}
+
+/// Some rows of some series of one source.
+trait SourcePart: Sized {
+    fn series_rows(&self) -> Vec<(SeriesId, u64)>;
+    fn ends(&self, last: bool, rows: u64) -> Self;
+    fn for_series(&self, series: &SeriesSet) -> Self;
+    /// Reads its rows that need no merging.
+    fn read(&self, view: &ReadView, columns: &[ColumnId]) -> Result<Rows, QueryError>;
+}
+
+impl SourcePart for FilePart {
+    fn series_rows(&self) -> Vec<(SeriesId, u64)> {
+        self.series_rows().collect()
+    }
+
+    fn ends(&self, last: bool, rows: u64) -> Self {
+        self.first_or_last_rows(last, rows)
+    }
+
+    fn for_series(&self, series: &SeriesSet) -> Self {
+        self.for_series(series)
+    }
+
+    fn read(&self, view: &ReadView, columns: &[ColumnId]) -> Result<Rows, QueryError> {
+        let rows = view.read_part(self, columns)?;
+        Ok(match view.windows.is_empty() {
+            true => rows,
+            false => view.outside_windows(rows),
+        })
+    }
+}
+
+impl SourcePart for RunPart {
+    fn series_rows(&self) -> Vec<(SeriesId, u64)> {
+        self.series_rows()
+    }
+
+    fn ends(&self, last: bool, rows: u64) -> Self {
+        self.first_or_last_rows(last, rows)
+    }
+
+    fn for_series(&self, series: &SeriesSet) -> Self {
+        self.for_series(series)
+    }
+
+    fn read(&self, _: &ReadView, columns: &[ColumnId]) -> Result<Rows, QueryError> {
+        Ok(self.read(columns))
+    }
+}
+
+/// The rows that were found of each group.
+struct GroupProgress<'a> {
+    limit_scan: LimitScan,
+    groups: &'a SeriesGroups,
+    /// How close to the end the nearest rows of each group are, closest first.
+    closeness: HashMap<u32, Vec<i64>>,
+    /// True for groups that need nothing from other sources.
+    complete: Vec<bool>,
+}
+
+impl<'a> GroupProgress<'a> {
+    fn new(limit_scan: LimitScan, groups: &'a SeriesGroups) -> Self {
+        Self {
+            limit_scan,
+            groups,
+            closeness: HashMap::new(),
+            complete: vec![false; groups.values.len()],
+        }
+    }
+
+    fn record(&mut self, rows: &Rows) {
+        let limit = usize::try_from(self.limit_scan.limit).unwrap_or(usize::MAX);
+        for (series, range) in rows.by_series() {
+            let group = self.groups.get(series);
+            if group == NO_GROUP || self.complete[group as usize] {
+                continue;
+            }
+            let closest = self.closeness.entry(group).or_default();
+            let with_value = range.filter(|row| has_value(rows, *row));
+            closest.extend(with_value.map(|row| self.limit_scan.end.closeness(rows.times[row])));
+            closest.sort_unstable_by(|a, b| b.cmp(a));
+            closest.truncate(limit);
+        }
+    }
+
+    /// Completes the groups that need nothing from sources that reach only this close to the end. Returns true if there
+    /// were any.
+    fn mark_complete(&mut self, source_closeness: i64) -> bool {
+        let open_groups = self.closeness.len();
+        let (limit, complete) = (self.limit_scan.limit, &mut self.complete);
+        self.closeness.retain(|group, closest| {
+            let is_complete = closest.len() as u64 >= limit
+                && closest.last().is_none_or(|last| *last > source_closeness);
+            complete[*group as usize] |= is_complete;
+            !is_complete
+        });
+        self.closeness.len() < open_groups
+    }
+
+    /// The given series that belong to complete groups.
+    fn complete_series(&self, series: &SeriesSet) -> SeriesSet {
+        let is_complete = |series: &SeriesId| {
+            let complete = self.complete.get(self.groups.get(*series) as usize);
+            complete.is_none_or(|complete| *complete)
+        };
+        series.iter().filter(is_complete).collect()
+    }
+}

@@ -1,0 +1,101 @@
+//! Statistics of a request's scans, for clients that ask for them.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Counters over all statements of a request.
+#[derive(Debug, Default)]
+pub struct ScanStats {
+    /// The number of scans that ClickHouse answered, and of all others.
+    clickhouse_scans: AtomicU64,
+    direct_scans: AtomicU64,
+    files: AtomicU64,
+    series: AtomicU64,
+    rows: AtomicU64,
+    bytes: AtomicU64,
+}
+
+/// The counters at one moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ScanStatsSnapshot {
+    /// `none`, `direct`, `clickhouse` or `both`.
+    pub executor: &'static str,
+    pub files: u64,
+    pub series: u64,
+    pub rows: u64,
+    pub bytes: u64,
+}
+
+impl ScanStats {
+    /// Resets the counters, because a slow request is restarted on another thread.
+    pub fn clear(&self) {
+        for counter in [
+            &self.clickhouse_scans,
+            &self.direct_scans,
+            &self.files,
+            &self.series,
+            &self.rows,
+            &self.bytes,
+        ] {
+            counter.store(0, Ordering::Relaxed);
+        }
+    }
+
+    /// Counts a scan before it reads.
+    pub fn record_scan(&self, uses_clickhouse: bool, files: u64, series: u64) {
+        let scans = match uses_clickhouse {
+            true => &self.clickhouse_scans,
+            false => &self.direct_scans,
+        };
+        scans.fetch_add(1, Ordering::Relaxed);
+        self.files.fetch_add(files, Ordering::Relaxed);
+        self.series.fetch_add(series, Ordering::Relaxed);
+    }
+
+    /// Counts rows and bytes that were read.
+    pub fn add(&self, rows: u64, bytes: u64) {
+        self.rows.fetch_add(rows, Ordering::Relaxed);
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    #[must_use]
+    pub fn snapshot(&self) -> ScanStatsSnapshot {
+        let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        ScanStatsSnapshot {
+            executor: match (get(&self.direct_scans), get(&self.clickhouse_scans)) {
+                (0, 0) => "none",
+                (_, 0) => "direct",
+                (0, _) => "clickhouse",
+                _ => "both",
+            },
+            files: get(&self.files),
+            series: get(&self.series),
+            rows: get(&self.rows),
+            bytes: get(&self.bytes),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn snapshot_sums_scans_since_last_clear() {
+        let stats = ScanStats::default();
+        assert_eq!(stats.snapshot().executor, "none");
+        stats.record_scan(true, 9, 9);
+        stats.clear();
+        stats.record_scan(false, 2, 10);
+        assert_eq!(stats.snapshot().executor, "direct");
+        stats.record_scan(true, 1, 5);
+        stats.add(7, 56);
+        let expected = ScanStatsSnapshot {
+            executor: "both",
+            files: 3,
+            series: 15,
+            rows: 7,
+            bytes: 56,
+        };
+        assert_eq!(stats.snapshot(), expected);
+    }
+}

@@ -1,0 +1,237 @@
+//! Functions that are computed here from the rows of a scan.
+
+use std::sync::Arc;
+
+use influxql::ast::DataType;
+
+use super::{GroupStream, GroupValues, Grouping, LeafCall};
+use crate::aggregate::{EndOfOutput, GroupReducer, ReduceFunction};
+use crate::blocks::GroupSeries;
+use crate::blocks::{Block, Blocks, PeekableBlocks};
+use crate::distinct::DistinctList;
+use crate::error::QueryError;
+use crate::expression::column::Column;
+use crate::memory_budget::MemoryBudget;
+use crate::plan::SelectPlan;
+use crate::scan::TopN;
+use crate::select::source::{ColumnRequest, RowRequest, ScanContext, read_rows};
+
+/// Computes leaves with the same time range and buckets from one scan.
+pub(super) fn compute_groups<'a>(
+    select: &SelectPlan,
+    leaves: &[&LeafCall],
+    aux: &[ColumnRequest],
+    grouping: &Grouping,
+    scans: &ScanContext<'a>,
+) -> Result<GroupStream<'a>, QueryError> {
+    let mut columns = DistinctList::default();
+    let mut column_index = |column: &ColumnRequest| columns.insert(column.clone());
+    let inputs: Vec<(LeafCall, usize)> = leaves
+        .iter()
+        .map(|leaf| ((*leaf).clone(), column_index(&leaf.input)))
+        .collect();
+    let bounded_columns = inputs
+        .iter()
+        .filter(|(leaf, _)| leaf.function != ReduceFunction::Rows)
+        .map(|(_, index)| *index)
+        .collect();
+    let aux: Vec<usize> = aux.iter().map(column_index).collect();
+    let Some(first) = leaves.first() else {
+        return Ok(Box::new(std::iter::empty()));
+    };
+    let request = RowRequest {
+        columns: columns.into_vec(),
+        dimensions: grouping.dimensions.clone(),
+        time: first.buckets.time,
+        ascending: grouping.ascending,
+        limit: None,
+        interval: grouping.interval,
+        keeps_types: false,
+        sorted_by_time: true,
+        bounded_columns: match first.buckets.every {
+            0 => bounded_columns,
+            _ => Vec::new(),
+        },
+        top_n: match inputs.as_slice() {
+            [(leaf, field)] => top_n_for(leaf, *field),
+            _ => None,
+        },
+    };
+    let allowed_groups = grouping.groups.clone();
+    let is_allowed = move |block: &Result<Block, QueryError>| match (&allowed_groups, block) {
+        (Some(allowed_groups), Ok(block)) => allowed_groups.contains(&*block.key),
+        _ => true,
+    };
+    let blocks = read_rows(select, &request, scans)?.filter(is_allowed);
+    let blocks = Box::new(blocks);
+    Ok(reduce_groups(blocks, inputs, aux, grouping, &scans.budget))
+}
+
+/// The rows that `top` and `bottom` need from each series if no tags keep their values apart.
+fn top_n_for(leaf: &LeafCall, field: usize) -> Option<TopN> {
+    let ReduceFunction::Top {
+        n,
+        bottom,
+        by_columns: None,
+    } = leaf.function
+    else {
+        return None;
+    };
+    Some(TopN {
+        field,
+        count: n,
+        bottom,
+        window: leaf.buckets.as_scan_window()?,
+    })
+}
+
+/// Computes leaves from rows sorted by group and time. `inputs` and `aux` are the column indices of the leaves' values
+/// and of the companions.
+pub(super) fn reduce_groups<'a>(
+    rows: Blocks<'a>,
+    inputs: Vec<(LeafCall, usize)>,
+    aux: Vec<usize>,
+    grouping: &Grouping,
+    budget: &MemoryBudget,
+) -> GroupStream<'a> {
+    let mut input = PeekableBlocks::new(rows);
+    let budget = budget.clone();
+    let ascending = grouping.ascending;
+    let mut end_states = vec![grouping.end_state.clone(); inputs.len()];
+    Box::new(std::iter::from_fn(move || {
+        next_group(
+            &mut input,
+            &inputs,
+            &aux,
+            &mut end_states,
+            ascending,
+            &budget,
+        )
+        .transpose()
+    }))
+}
+
+/// Reads the next group in which any leaf has a value.
+fn next_group(
+    input: &mut PeekableBlocks<'_>,
+    inputs: &[(LeafCall, usize)],
+    aux: &[usize],
+    end_states: &mut [EndOfOutput],
+    ascending: bool,
+    budget: &MemoryBudget,
+) -> Result<Option<GroupValues>, QueryError> {
+    while let Some(key) = input.peek_key()? {
+        let mut states: Vec<LeafState> = inputs
+            .iter()
+            .zip(&*end_states)
+            .map(|((leaf, column_index), end_state)| {
+                LeafState::new(leaf, *column_index, aux, end_state, budget)
+            })
+            .collect();
+        while let Some(block) = input.next_in_group(&key)? {
+            budget.check()?;
+            for state in &mut states {
+                state.push(&block)?;
+            }
+        }
+        let leaves = states
+            .into_iter()
+            .zip(&mut *end_states)
+            .map(|(state, end_state)| state.finish(end_state)?.sorted(ascending))
+            .collect::<Result<Vec<_>, _>>()?;
+        if leaves.iter().any(|series| !series.times.is_empty()) {
+            return Ok(Some(GroupValues {
+                key: Arc::clone(&key),
+                leaves,
+            }));
+        }
+    }
+    Ok(None)
+}
+
+/// The state of a leaf within a group.
+enum LeafState {
+    Reduce(Box<GroupReducer>),
+    /// Returns the rows unchanged.
+    Buffer(RowBuffer),
+}
+
+struct RowBuffer {
+    column_index: usize,
+    data_type: Option<DataType>,
+    times: Vec<i64>,
+    values: Vec<Column>,
+    reserved_bytes: usize,
+    budget: MemoryBudget,
+}
+
+impl LeafState {
+    fn new(
+        leaf: &LeafCall,
+        column_index: usize,
+        aux: &[usize],
+        end_state: &EndOfOutput,
+        budget: &MemoryBudget,
+    ) -> LeafState {
+        let data_type = leaf.input.data_type;
+        if leaf.function == ReduceFunction::Rows {
+            return LeafState::Buffer(RowBuffer {
+                column_index,
+                data_type,
+                times: Vec::new(),
+                values: Vec::new(),
+                reserved_bytes: 0,
+                budget: budget.clone(),
+            });
+        }
+        LeafState::Reduce(Box::new(GroupReducer::new(
+            &leaf.function,
+            data_type,
+            leaf.buckets,
+            column_index,
+            aux.to_vec(),
+            end_state.clone(),
+            budget,
+        )))
+    }
+
+    fn push(&mut self, block: &Block) -> Result<(), QueryError> {
+        match self {
+            LeafState::Reduce(reducer) => reducer.push(block),
+            LeafState::Buffer(buffer) => {
+                let Some(column) = block.columns.get(buffer.column_index) else {
+                    return Ok(());
+                };
+                let bytes = block.len() * 8 + column.bytes();
+                buffer.budget.reserve(bytes)?;
+                buffer.reserved_bytes += bytes;
+                buffer.times.extend(block.times.iter());
+                buffer.values.push(column.clone());
+                Ok(())
+            }
+        }
+    }
+
+    fn finish(self, end_state: &mut EndOfOutput) -> Result<GroupSeries, QueryError> {
+        match self {
+            LeafState::Reduce(reducer) => {
+                let (series, next_state) = reducer.finish()?;
+                *end_state = next_state;
+                Ok(series)
+            }
+            LeafState::Buffer(buffer) => {
+                let mut values = Column::concat(&buffer.values)?;
+                if values.data_type().is_none() {
+                    values = Column::nulls(buffer.data_type, values.len());
+                }
+                buffer.budget.release(buffer.reserved_bytes);
+                GroupSeries {
+                    times: buffer.times,
+                    values,
+                    aux: Vec::new(),
+                }
+                .without_nulls()
+            }
+        }
+    }
+}

@@ -1,0 +1,360 @@
+//! Functions that the reader computes.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use influxql::ast::{DataType, Expr};
+
+use super::{GroupStream, GroupValues, Grouping, LeafCall, from_rows};
+use crate::aggregate::ReduceFunction;
+use crate::blocks::GroupSeries;
+use crate::blocks::{Block, PeekableBlocks};
+use crate::distinct::DistinctList;
+use crate::error::QueryError;
+use crate::expression::column::{Column, ColumnBuilder};
+use crate::expression::value::Value;
+use crate::plan::filter::{TableFilter, for_table};
+use crate::plan::{PlanSource, SelectPlan, SourceTable};
+use crate::scan::{AggregateCall, AggregateFunction, FieldType, Scan, ScanOutput};
+use crate::select::source::{self, ScanContext, readable_field, tables_by_name};
+use crate::window::MIN_TIME;
+
+/// Returns true if a reader can compute a leaf over the sources of a statement that [`has_single_tables`]. This
+/// excludes subqueries, values that are cast after reading, and buckets that a clock change moves.
+pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
+    let tables_only = select
+        .sources
+        .iter()
+        .all(|source| matches!(source, PlanSource::Table(_)));
+    let is_field = !matches!(leaf.input.data_type, None | Some(DataType::Tag));
+    let is_supported = match &leaf.function {
+        // Whether a bucket without a value ends the output depends on all tables.
+        ReduceFunction::Percentile(percent) => {
+            let is_single_source = || percent.can_have_value() && select.sources.len() == 1;
+            is_number(leaf) && (percent.always_has_value() || is_single_source())
+        }
+        ReduceFunction::Stddev
+        | ReduceFunction::Median
+        | ReduceFunction::CountDistinct
+        | ReduceFunction::Mode => is_number(leaf),
+        other => !reader_functions(other).is_empty(),
+    };
+    let is_truncated = |source: &PlanSource| match (source, leaf.input.data_type) {
+        (PlanSource::Table(table), Some(data_type @ (DataType::Integer | DataType::Unsigned))) => {
+            readable_field(table, &leaf.input.name, data_type)
+                .is_some_and(|field| field.field_type == FieldType::Float)
+        }
+        _ => false,
+    };
+    tables_only
+        && is_field
+        && !select.sources.iter().any(is_truncated)
+        && is_supported
+        && leaf.buckets.as_scan_window().is_some()
+}
+
+/// Returns true if no measurement of a statement consists of several tables, which a reader cannot combine.
+pub(super) fn has_single_tables(select: &SelectPlan) -> bool {
+    let mut measurements = HashSet::new();
+    select.sources.iter().all(|source| match source {
+        PlanSource::Table(table) => measurements.insert(&table.name.measurement),
+        PlanSource::Subquery(_) => true,
+    })
+}
+
+/// Returns true if the reader may need much more memory than a scan of the rows does.
+fn retains_values(leaf: &LeafCall) -> bool {
+    let functions = reader_functions(&leaf.function);
+    matches!(leaf.function, ReduceFunction::Top { .. })
+        || functions
+            .iter()
+            .any(|function| !function.has_constant_state())
+}
+
+fn is_number(leaf: &LeafCall) -> bool {
+    matches!(
+        leaf.input.data_type,
+        Some(DataType::Float | DataType::Integer | DataType::Unsigned)
+    )
+}
+
+/// The reader's functions from which a function is computed.
+fn reader_functions(function: &ReduceFunction) -> Vec<AggregateFunction> {
+    match function {
+        ReduceFunction::Count => vec![AggregateFunction::Count],
+        ReduceFunction::Sum => vec![AggregateFunction::Sum],
+        ReduceFunction::Mean => vec![AggregateFunction::Mean],
+        ReduceFunction::Min => vec![AggregateFunction::Min],
+        ReduceFunction::Max => vec![AggregateFunction::Max],
+        ReduceFunction::First => vec![AggregateFunction::First],
+        ReduceFunction::Last => vec![AggregateFunction::Last],
+        ReduceFunction::Spread => vec![AggregateFunction::Max, AggregateFunction::Min],
+        ReduceFunction::Stddev => vec![AggregateFunction::Stddev],
+        ReduceFunction::Median => vec![AggregateFunction::Median],
+        ReduceFunction::Percentile(percent) if percent.always_has_value() => {
+            vec![AggregateFunction::Percentile(*percent)]
+        }
+        // The count reveals buckets that have points but no percentile.
+        ReduceFunction::Percentile(percent) => {
+            vec![
+                AggregateFunction::Percentile(*percent),
+                AggregateFunction::Count,
+            ]
+        }
+        ReduceFunction::Mode => vec![AggregateFunction::Mode, AggregateFunction::Count],
+        ReduceFunction::CountDistinct => vec![AggregateFunction::CountDistinct],
+        // The best value of each combination of the tags, because the statement's groups are divided by these tags.
+        ReduceFunction::Top {
+            by_columns: Some(_),
+            bottom,
+            ..
+        } => vec![match bottom {
+            true => AggregateFunction::Min,
+            false => AggregateFunction::Max,
+        }],
+        _ => Vec::new(),
+    }
+}
+
+/// Returns true if the time of the point is needed: always for `top`, for selectors only without buckets.
+fn needs_time(leaf: &LeafCall) -> bool {
+    let is_top = matches!(leaf.function, ReduceFunction::Top { .. });
+    let is_selector = || {
+        matches!(
+            leaf.function,
+            ReduceFunction::Min
+                | ReduceFunction::Max
+                | ReduceFunction::First
+                | ReduceFunction::Last
+                | ReduceFunction::Percentile(_)
+        )
+    };
+    is_top || (leaf.buckets.every == 0 && is_selector())
+}
+
+/// The position of a leaf's values among the columns of the result.
+enum LeafColumns {
+    /// The table lacks the field, so there is no column.
+    Missing(Option<DataType>),
+    Value(usize),
+    /// A value, followed by the time of its point.
+    ValueAndTime(usize),
+    /// The first column minus the second.
+    Difference(usize, usize),
+}
+
+/// Lets the reader compute leaves with the same time range and buckets.
+pub(super) fn compute_groups<'a>(
+    select: &SelectPlan,
+    leaves: &[&LeafCall],
+    grouping: &Grouping,
+    scans: &ScanContext<'a>,
+) -> Result<GroupStream<'a>, QueryError> {
+    let tables = tables_by_name(select, grouping.ascending);
+    let leaves: Vec<LeafCall> = leaves.iter().map(|leaf| (*leaf).clone()).collect();
+    let select = select.clone();
+    let scans = scans.clone();
+    let grouping = grouping.clone();
+    let open = move |table: SourceTable| -> GroupStream<'a> {
+        let compute_from_rows = |table: SourceTable| -> GroupStream<'a> {
+            let table_plan = select.with_sources(vec![PlanSource::Table(table)]);
+            let leaves: Vec<&LeafCall> = leaves.iter().collect();
+            let groups = from_rows::compute_groups(&table_plan, &leaves, &[], &grouping, &scans);
+            groups.unwrap_or_else(|error| Box::new(std::iter::once(Err(error))))
+        };
+        match push_down_table(
+            &table,
+            select.condition.as_ref(),
+            &leaves,
+            &grouping,
+            &scans,
+        ) {
+            Ok(Some(groups)) => groups,
+            Ok(None) => compute_from_rows(table),
+            // The reader holds the values of all buckets at once. A scan of the rows needs less memory.
+            Err(QueryError::MemoryLimit { .. }) if leaves.iter().any(retains_values) => {
+                compute_from_rows(table)
+            }
+            Err(error) => Box::new(std::iter::once(Err(error))),
+        }
+    };
+    Ok(Box::new(tables.into_iter().flatten().flat_map(open)))
+}
+
+/// Returns `None` if a function cannot be computed without the rows of a bucket.
+fn push_down_table<'a>(
+    table: &SourceTable,
+    condition: Option<&Expr>,
+    leaves: &[LeafCall],
+    grouping: &Grouping,
+    scans: &ScanContext<'a>,
+) -> Result<Option<GroupStream<'a>>, QueryError> {
+    let filter = match for_table(condition, &table.info)? {
+        TableFilter::Nothing => return Ok(Some(Box::new(std::iter::empty()))),
+        TableFilter::All => None,
+        TableFilter::Where(expr) => Some(expr),
+    };
+    let (calls, leaf_columns, value_count_pairs) = plan_reader_calls(table, leaves);
+    let (Some(first), false) = (leaves.first(), calls.is_empty()) else {
+        return Ok(Some(Box::new(std::iter::empty())));
+    };
+    let scan = Scan {
+        table: table.name.clone(),
+        time: first.buckets.time,
+        filter,
+        dimensions: grouping.dimensions.clone(),
+        descending: !grouping.ascending,
+        output: ScanOutput::Aggregates {
+            window: first.buckets.as_scan_window().flatten(),
+            calls,
+        },
+    };
+    let mut blocks = source::run_scan(&scan, scans)?;
+    if !value_count_pairs.is_empty() {
+        let buffered: Vec<Block> = blocks.collect::<Result<_, _>>()?;
+        let has_missing_value = |block: &Block| {
+            let column = |index: &usize| block.columns.get(*index);
+            let mut pairs = value_count_pairs
+                .iter()
+                .map(|(value, count)| (column(value), column(count)));
+            pairs.any(|(value, count)| {
+                let nulls = |column: Option<&Column>| column.map_or(0, Column::null_count);
+                nulls(value) > nulls(count)
+            })
+        };
+        if buffered.iter().any(has_missing_value) {
+            return Ok(None);
+        }
+        blocks = Box::new(buffered.into_iter().map(Ok));
+    }
+    let mut blocks = PeekableBlocks::new(blocks);
+    let unbounded = first.buckets.every == 0 && first.buckets.time.min <= MIN_TIME;
+    let budget = scans.budget.clone();
+    Ok(Some(Box::new(std::iter::from_fn(move || {
+        let group = || -> Result<Option<GroupValues>, QueryError> {
+            let Some(key) = blocks.peek_key()? else {
+                return Ok(None);
+            };
+            let mut group_blocks = Vec::new();
+            let mut reserved_bytes = 0;
+            while let Some(block) = blocks.next_in_group(&key)? {
+                budget.reserve(block.bytes())?;
+                reserved_bytes += block.bytes();
+                group_blocks.push(block);
+            }
+            let block = crate::blocks::concat(&group_blocks)?;
+            budget.release(reserved_bytes);
+            let Some(block) = block else { return Ok(None) };
+            let leaves = leaf_columns
+                .iter()
+                .map(|columns| extract_series(&block, columns, unbounded))
+                .collect::<Result<_, _>>()?;
+            Ok(Some(GroupValues {
+                key: Arc::clone(&key),
+                leaves,
+            }))
+        };
+        let mut group = group;
+        group().transpose()
+    }))))
+}
+
+/// Returns the calls for the reader, the position of each leaf's values, and pairs of columns: values that may be
+/// missing, and their counts.
+#[allow(clippy::type_complexity)]
+fn plan_reader_calls(
+    table: &SourceTable,
+    leaves: &[LeafCall],
+) -> (Vec<AggregateCall>, Vec<LeafColumns>, Vec<(usize, usize)>) {
+    let mut calls = DistinctList::default();
+    // The first column of each call, and the end of the last one.
+    let mut offsets = vec![0];
+    let (mut leaf_columns, mut value_count_pairs) = (Vec::new(), Vec::new());
+    for leaf in leaves {
+        let field = leaf
+            .input
+            .data_type
+            .and_then(|data_type| readable_field(table, &leaf.input.name, data_type));
+        let Some(field) = field else {
+            leaf_columns.push(LeafColumns::Missing(leaf.result_type()));
+            continue;
+        };
+        let with_time = needs_time(leaf);
+        let mut columns = reader_functions(&leaf.function)
+            .into_iter()
+            .map(|function| {
+                let call = AggregateCall {
+                    function,
+                    field: field.clone(),
+                    with_time: with_time && function != AggregateFunction::Count,
+                };
+                let width = 1 + usize::from(call.with_time);
+                let index = calls.insert(call);
+                if index + 1 == offsets.len() {
+                    offsets.push(offsets[index] + width);
+                }
+                offsets[index]
+            });
+        let (first, mut second) = (columns.next(), columns.next());
+        if leaf.function != ReduceFunction::Spread
+            && let (Some(value), Some(count)) = (first, second.take())
+        {
+            value_count_pairs.push((value, count));
+        }
+        leaf_columns.push(match (first, second) {
+            (Some(value), None) if with_time => LeafColumns::ValueAndTime(value),
+            (Some(value), None) => LeafColumns::Value(value),
+            (Some(max), Some(min)) => LeafColumns::Difference(max, min),
+            (None, _) => LeafColumns::Missing(leaf.result_type()),
+        });
+    }
+    (calls.into_vec(), leaf_columns, value_count_pairs)
+}
+
+fn extract_series(
+    block: &Block,
+    columns: &LeafColumns,
+    unbounded: bool,
+) -> Result<GroupSeries, QueryError> {
+    let column =
+        |index: usize| {
+            block.columns.get(index).cloned().ok_or_else(|| {
+                QueryError::Internal("scan reader returned too few columns".to_owned())
+            })
+        };
+    let mut times: Vec<i64> = block.times.to_vec();
+    let values = match columns {
+        LeafColumns::Missing(data_type) => return Ok(GroupSeries::empty(*data_type, 0)),
+        LeafColumns::Value(index) => column(*index)?,
+        LeafColumns::ValueAndTime(index) => {
+            if let Column::Integer(points) = column(index + 1)? {
+                times = points.values().to_vec();
+            }
+            column(*index)?
+        }
+        LeafColumns::Difference(max, min) => difference(&column(*max)?, &column(*min)?),
+    };
+    if unbounded && !matches!(columns, LeafColumns::ValueAndTime(_)) {
+        times.fill(MIN_TIME);
+    }
+    GroupSeries {
+        times,
+        values,
+        aux: Vec::new(),
+    }
+    .without_nulls()
+}
+
+fn difference(max: &Column, min: &Column) -> Column {
+    let mut out = ColumnBuilder::new(max.data_type());
+    for row in 0..max.len() {
+        let value = match (max.value(row), min.value(row)) {
+            (Value::Float(a), Value::Float(b)) => Value::Float(a - b),
+            (Value::Integer(a), Value::Integer(b)) => Value::Integer(a.wrapping_sub(b)),
+            (Value::Unsigned(a), Value::Unsigned(b)) => Value::Unsigned(a.wrapping_sub(b)),
+            _ => Value::Null,
+        };
+        out.push(&value);
+    }
+    out.finish()
+}

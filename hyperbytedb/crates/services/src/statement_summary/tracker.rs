@@ -1,0 +1,247 @@
+//! Records the execution of statements in the summary, the metrics and the log of slow statements.
+
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use http_server::layers::RequestId;
+use http_server::metric_cache::LabelledMetrics;
+use influxql::ParseError;
+use influxql::ast::Statement;
+use query::kind::statement_kind;
+use tracing::Span;
+
+use super::digest::StatementDigest;
+use super::entries::{ExecutionOutcome, SummaryEntries};
+use super::metrics::{self, StatementMetrics};
+
+/// The maximum length of a statement's text in the log, in bytes.
+const LOGGED_BYTES_MAX: usize = 1024;
+
+/// Observes the statements of the process.
+#[derive(Debug, Default)]
+pub struct StatementRecorder {
+    entries: Option<SummaryEntries>,
+    /// The metrics by kind of statement.
+    metrics_by_kind: LabelledMetrics<&'static str, StatementMetrics>,
+    /// Statements that take longer than this are logged.
+    slow_threshold: Option<Duration>,
+}
+
+/// A running statement.
+#[derive(Debug)]
+pub struct StatementTracker<'a> {
+    recorder: &'a StatementRecorder,
+    statement: &'a Statement,
+    database: &'a str,
+    request: Option<&'a RequestId>,
+    digest: StatementDigest,
+    text: String,
+    started: Instant,
+}
+
+impl StatementRecorder {
+    /// `entries_max` limits the summary; `None` turns it off.
+    #[must_use]
+    pub fn new(entries_max: Option<usize>, slow_threshold: Option<Duration>) -> Self {
+        Self {
+            entries: entries_max.map(SummaryEntries::new),
+            metrics_by_kind: LabelledMetrics::default(),
+            slow_threshold,
+        }
+    }
+
+    /// The summary, unless it is off.
+    #[must_use]
+    pub fn entries(&self) -> Option<&SummaryEntries> {
+        self.entries.as_ref()
+    }
+
+    /// Records the start of a statement.
+    #[must_use]
+    pub fn begin<'a>(
+        &'a self,
+        statement: &'a Statement,
+        database: &'a str,
+    ) -> StatementTracker<'a> {
+        let (digest, text) = StatementDigest::from_statement(statement);
+        StatementTracker {
+            recorder: self,
+            statement,
+            database,
+            request: None,
+            digest,
+            text,
+            started: Instant::now(),
+        }
+    }
+
+    /// Counts text that did not parse by the kind of error. The text itself is not kept, since any part of it may be a
+    /// password.
+    pub fn record_parse_error(&self, error: &ParseError) {
+        metrics::statement_failed("invalid");
+        let Some(entries) = &self.entries else {
+            return;
+        };
+        let (kind, reason) = match error {
+            ParseError::Unexpected {
+                expected, position, ..
+            } => {
+                let expected = expected.join(", ");
+                (
+                    "unexpected token",
+                    format!("expected {expected} at {position}"),
+                )
+            }
+            ParseError::WithPosition { position, .. } => ("parse error", format!("at {position}")),
+            ParseError::WithoutPosition(_) => ("parse error without position", String::new()),
+            ParseError::ConditionInSelect { position, .. } => {
+                ("condition in SELECT", format!("at {position}"))
+            }
+        };
+        let text = format!("(not a statement: {kind})");
+        let outcome = ExecutionOutcome {
+            error: Some(&reason),
+            ..ExecutionOutcome::default()
+        };
+        let describe = || (text.clone(), String::new(), "invalid");
+        entries.record(
+            StatementDigest::from_text(&text),
+            "",
+            now(),
+            outcome,
+            describe,
+        );
+    }
+}
+
+impl<'a> StatementTracker<'a> {
+    /// Sets the request that contains the statement.
+    #[must_use]
+    pub fn with_request(self, request: Option<&'a RequestId>) -> Self {
+        Self { request, ..self }
+    }
+
+    /// The tracing span of the execution. It never contains the statement's text, which may hold sensitive values.
+    #[must_use]
+    pub fn span(&self) -> Span {
+        tracing::debug_span!("statement", kind = self.kind(), digest = %self.digest)
+    }
+
+    /// See [`Kind::name`](query::kind::StatementKind).
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        statement_kind(self.statement).name
+    }
+
+    /// Records the end of the statement.
+    pub fn end(self, rows: u64, bytes: u64, error: Option<&str>) {
+        let duration = self.started.elapsed();
+        let outcome = ExecutionOutcome {
+            duration,
+            rows,
+            bytes,
+            error,
+        };
+        let kind = self.kind();
+        let metrics_by_kind = &self.recorder.metrics_by_kind;
+        metrics_by_kind.record(kind, StatementMetrics::register, |kind_metrics| {
+            kind_metrics.add(&outcome)
+        });
+        if error.is_some() {
+            metrics::statement_failed(kind);
+        }
+        if self
+            .recorder
+            .slow_threshold
+            .is_some_and(|limit| duration >= limit)
+        {
+            self.log_slow(&outcome);
+        }
+        if let Some(entries) = &self.recorder.entries {
+            let (statement, text) = (self.statement, self.text);
+            let describe = || {
+                let sample = sample(statement, &text);
+                (text, sample, statement_kind(statement).name)
+            };
+            entries.record(self.digest, self.database, now(), outcome, describe);
+        }
+    }
+
+    fn log_slow(&self, outcome: &ExecutionOutcome<'_>) {
+        let end = self.text.floor_char_boundary(LOGGED_BYTES_MAX);
+        tracing::warn!(
+            id = self.request.map(|id| &*id.0),
+            digest = %self.digest,
+            database = self.database,
+            milliseconds = outcome.duration.as_secs_f64() * 1e3,
+            rows = outcome.rows,
+            failed = outcome.error.is_some(),
+            statement = &self.text[..end],
+            "slow statement"
+        );
+    }
+}
+
+/// The statement with its literals, unless they may contain credentials. Passwords are never printed, but the address
+/// of a subscription may hold one, too.
+fn sample(statement: &Statement, normalised: &str) -> String {
+    match statement {
+        Statement::CreateSubscription(_) => normalised.to_string(),
+        other => other.to_string(),
+    }
+}
+
+fn now() -> i64 {
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
+    since_epoch.map_or(0, |since_epoch| since_epoch.as_secs().cast_signed())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record_query(statements: &StatementRecorder, text: &str) {
+        match influxql::parse_query(text) {
+            Ok(query) => {
+                for statement in &query.statements {
+                    statements.begin(statement, "db").end(1, 2, None);
+                }
+            }
+            Err(error) => statements.record_parse_error(&error),
+        }
+    }
+
+    #[test]
+    fn summary_never_contains_passwords() {
+        let statements = StatementRecorder::new(Some(100), None);
+        for text in [
+            "CREATE USER u WITH PASSWORD 'hunter2'",
+            "CREATE USER u WITH PASSWORD 'hunter2' WITH ALL PRIVILEGES",
+            "CREATE USER u WITH PASSWORD hunter2",
+            "CREATE USER u WITH PASSWORD \"hunter2\"",
+            "CREATE USER u WITH PASSWORD 'hunter2",
+            "CREATE USER u PASSWORD 'hunter2'",
+            "CREATE USER 'hunter2' WITH PASSWORD",
+            "SET PASSWORD FOR u = 'hunter2'",
+            "SET PASSWORD FOR u = hunter2",
+            "SET PASSWORD u = 'hunter2'",
+            "CREATE SUBSCRIPTION s ON d.rp DESTINATIONS ALL 'http://u:hunter2@h:1'",
+        ] {
+            record_query(&statements, text);
+        }
+        let entries = statements.entries().unwrap().collect(|_| true);
+        assert!(!format!("{entries:?}").contains("hunter2"), "{entries:?}");
+        assert!(entries.iter().any(|entry| entry.stmt_type == "create_user"));
+        let failed = entries.iter().filter(|entry| entry.error_count > 0);
+        assert!(failed.count() > 0);
+    }
+
+    #[test]
+    fn sample_keeps_literals_and_normalized_query_does_not() {
+        let statements = StatementRecorder::new(Some(100), None);
+        record_query(&statements, "SELECT v FROM m WHERE a = 'b'");
+        let entry = statements.entries().unwrap().collect(|_| true).remove(0);
+        assert_eq!(entry.normalized_query, "SELECT v FROM m WHERE a = ?");
+        assert_eq!(entry.sample_query, "SELECT v FROM m WHERE a = 'b'");
+        assert_eq!((entry.rows_returned, entry.bytes_read), (1, 2));
+    }
+}

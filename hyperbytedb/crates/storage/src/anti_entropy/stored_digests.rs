@@ -1,0 +1,59 @@
+//! Stores the digests of files in the catalog. Without them, a restart would have to read ten years of values again.
+//!
+//! Digests are computed when replicas compare, not when a file is written: most files are compacted before their
+//! digests are needed.
+
+use std::sync::Arc;
+
+use super::TableSnapshot;
+use crate::catalog::CatalogTransaction;
+use crate::catalog::digests::FileDigests;
+use crate::digest::Digest;
+use crate::error::Result;
+use crate::files::FileHandle;
+
+/// The minimum number of rows per hour of a file whose digests are stored. With fewer, reading the file takes no longer
+/// than reading its digests.
+const MIN_ROWS_PER_HOUR: u64 = 16;
+
+impl TableSnapshot<'_> {
+    /// The stored digests of a file, if the catalog has them and no delete has changed them since.
+    pub fn load_digests(&self, file: &FileHandle) -> Result<Option<Vec<(i64, Digest)>>> {
+        let stored = self
+            .state
+            .catalog
+            .file_digests(&self.table.stored_name, file.id)?;
+        let stored = stored.filter(|stored| stored.tombstone == self.newest_tombstone(file));
+        Ok(stored.map(|stored| stored.hours))
+    }
+
+    /// Stores the digests of a file. A crash may lose them.
+    pub fn store_digests(&self, file: &FileHandle, hours: &[(i64, Digest)]) -> Result<()> {
+        if file.rows < MIN_ROWS_PER_HOUR * hours.len() as u64 {
+            return Ok(());
+        }
+        let digests = FileDigests {
+            tombstone: self.newest_tombstone(file),
+            hours: hours.to_vec(),
+        };
+        let mut changes = CatalogTransaction::default();
+        changes.digests(&self.table.stored_name, file.id, &digests);
+        // Under this lock files are removed from the catalog, and their digests with them.
+        let _positions = self.state.positions.lock();
+        let is_same_file = |other: &Arc<FileHandle>| other.id == file.id;
+        if self.table.is_dropped() || !self.table.read().files.iter().any(is_same_file) {
+            return Ok(());
+        }
+        self.state.catalog.prepare(changes)
+    }
+
+    /// The newest delete that may hide points of a file; 0 if there is none.
+    fn newest_tombstone(&self, file: &FileHandle) -> u64 {
+        let tombstones = self.tombstones.iter();
+        let applicable = tombstones.filter(|tombstone| tombstone.applies_to_file(file));
+        applicable
+            .map(|tombstone| tombstone.tombstone.seq)
+            .max()
+            .unwrap_or(0)
+    }
+}

@@ -1,0 +1,138 @@
+//! Removes deleted points from files, so that reads need not skip them any more and their tombstones can be forgotten.
+
+use std::sync::Arc;
+
+use crate::catalog::CatalogTransaction;
+use crate::compaction::picker::{CompactionJob, CompactionKind, OutputLayout};
+use crate::compaction::rewrite::CompactionError;
+use crate::error::Result;
+use crate::files::{FileHandle, Slot};
+use crate::state::EngineState;
+use crate::table::Table;
+use crate::table::tombstone::DatabaseTombstone;
+
+/// Milliseconds after the last delete until files are checked: deletes come in groups.
+const PURGE_DELAY_MS: u64 = 600_000;
+/// The maximum of that time after the first delete, even if later deletes have replaced it. Milliseconds.
+const MAX_PURGE_DELAY_MS: u64 = 3_600_000;
+
+/// The work that the deletes of a table leave for one file.
+pub(crate) enum PurgeAction {
+    /// No delete up to this number hides anything in the file.
+    MarkClean(Arc<FileHandle>, u64),
+    /// The file must be rewritten.
+    Rewrite(CompactionJob),
+}
+
+/// Finds the next file in which a delete may hide points. Returns `None` if there is none, or if the last delete is too
+/// recent.
+///
+/// # Errors
+/// When a file is missing or corrupt.
+pub(crate) fn next_action(
+    state: &EngineState,
+    table: &Table,
+    skip_delay: bool,
+) -> std::result::Result<Option<PurgeAction>, CompactionError> {
+    let corrupt_paths = state.compaction.excluded_files(state.monotonic.now());
+    let now_ms = state.clock.now_ms();
+    let is_due = |file: &FileHandle, tombstones: &[Arc<DatabaseTombstone>]| {
+        let delete_times = tombstones
+            .iter()
+            .map(|tombstone| tombstone.tombstone.version.millis());
+        let (Some(first), Some(last)) = (delete_times.clone().min(), delete_times.max()) else {
+            return false;
+        };
+        let since = file.deleted_since(first);
+        skip_delay
+            || now_ms.saturating_sub(last) >= PURGE_DELAY_MS
+            || now_ms.saturating_sub(since) >= MAX_PURGE_DELAY_MS
+    };
+    let (file, tombstones, newest) = {
+        let inner = table.read();
+        let tombstones_for = |file: &Arc<FileHandle>| -> Vec<Arc<DatabaseTombstone>> {
+            let tombstones = inner.tombstones.iter().map(|entry| &entry.definition);
+            let tombstones = tombstones.filter(|tombstone| tombstone.applies_to_file(file));
+            tombstones.cloned().collect()
+        };
+        let readable = inner.files.iter();
+        let mut readable = readable.filter(|file| !corrupt_paths.contains(&file.path));
+        let candidate = readable.find_map(|file| {
+            let tombstones = tombstones_for(file);
+            is_due(file, &tombstones).then(|| (file.clone(), tombstones))
+        });
+        let Some((file, tombstones)) = candidate else {
+            return Ok(None);
+        };
+        (file, tombstones, inner.tombstones.newest_seq())
+    };
+    let has_deleted_points = has_deleted_points(state, &file, &tombstones);
+    let has_deleted_points = has_deleted_points.map_err(|error| CompactionError::CorruptInput {
+        files: vec![file.path.clone()],
+        error,
+    })?;
+    if !has_deleted_points {
+        return Ok(Some(PurgeAction::MarkClean(file, newest)));
+    }
+    let partition_ns = state.partition_ns(&table.stored_name);
+    let slot = Slot::containing((file.min_time, file.max_time), partition_ns);
+    Ok(Some(PurgeAction::Rewrite(CompactionJob {
+        kind: CompactionKind::Purge,
+        inputs: vec![file.id],
+        layout: OutputLayout::single_file(slot, partition_ns),
+    })))
+}
+
+/// Returns true if a delete matches a series of the file in its time range, as far as the footer shows.
+fn has_deleted_points(
+    state: &EngineState,
+    file: &FileHandle,
+    tombstones: &[Arc<DatabaseTombstone>],
+) -> Result<bool> {
+    let footer = state.data.footer_uncached(file)?;
+    let mut series = state.data.series_reader(file, &footer)?;
+    while let Some((key, span)) = series.current() {
+        let is_matched = tombstones.iter().any(|tombstone| {
+            span.min_time <= tombstone.tombstone.max_time
+                && span.max_time >= tombstone.tombstone.min_time
+                && tombstone.filter().matches_key(key)
+        });
+        if is_matched {
+            return Ok(true);
+        }
+        let advanced = series.advance();
+        advanced.ok_or_else(|| state.data.corrupt_series_error(file))?;
+    }
+    Ok(false)
+}
+
+/// Records in the catalog that deletes up to a number hide nothing in a file.
+pub(crate) fn mark_clean(
+    state: &EngineState,
+    table: &Table,
+    file: &Arc<FileHandle>,
+    seq: u64,
+) -> std::result::Result<(), CompactionError> {
+    // Under this lock no file can be replaced between the check and the commit.
+    let _positions = state.positions.lock();
+    let is_present = {
+        let inner = table.read();
+        inner.files.iter().any(|other| Arc::ptr_eq(other, file))
+    };
+    if table.is_dropped() || !is_present {
+        return Err(CompactionError::InputsChanged);
+    }
+    let mut entry = (***file).clone();
+    entry.clean_seq = seq;
+    let mut changes = CatalogTransaction::default();
+    changes.replace_files(
+        &table.stored_name,
+        std::iter::empty(),
+        std::iter::once(&entry),
+    );
+    // The tombstones are forgotten only by a later transaction, so this record is durable first. If a crash loses both,
+    // the file is checked again.
+    state.catalog.prepare(changes)?;
+    file.raise_clean_seq(seq);
+    Ok(())
+}

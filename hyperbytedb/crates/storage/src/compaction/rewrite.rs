@@ -1,0 +1,407 @@
+//! One compaction: writes the new files in bounded memory, then replaces the old ones.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::catalog::CatalogTransaction;
+use crate::catalog::file::FileEntry;
+use crate::catalog::record::ColumnDef;
+use crate::clock::Version;
+use crate::compaction::picker::{CompactionJob, OutputLayout};
+use crate::compaction::throttle::Throttle;
+use crate::error::{Result, StorageError};
+use crate::faults::Invariant;
+use crate::files::{FileHandle, data_file_path};
+use crate::metrics::CompactionStats;
+use crate::parquet::ROW_GROUP_ROWS;
+use crate::parquet::writer::{FieldColumn, FileSpec, FileWriter, tag_columns};
+use crate::read::series_merge::{MergedBatch, SeriesMergeSpec, SeriesMerger};
+use crate::rows::retyped::MultiTypeFields;
+use crate::rows::{ColumnId, Rows};
+use crate::series::SeriesId;
+use crate::state::EngineState;
+use crate::table::Table;
+use crate::table::tombstone::{DatabaseTombstone, ResolvedTombstone};
+
+/// The maximum number of rows that are read at once.
+const CHUNK_ROWS: u64 = 1 << 18;
+
+/// The reason why a compaction stopped early.
+#[derive(Debug)]
+pub(crate) enum CompactionError {
+    /// The engine is stopping, or a flush cannot continue.
+    Cancelled,
+    /// The inputs have changed.
+    InputsChanged,
+    /// Input files cannot be read; nothing has changed.
+    CorruptInput {
+        /// Their paths in the catalog.
+        files: Vec<String>,
+        error: StorageError,
+    },
+    /// A file cannot be written; nothing has changed.
+    Failed(StorageError),
+    /// The catalog could not be written, and may or may not contain the change. No file may be removed or compacted
+    /// again before the next start has read the catalog.
+    OutcomeUnknown(StorageError),
+}
+
+impl From<StorageError> for CompactionError {
+    fn from(error: StorageError) -> Self {
+        CompactionError::Failed(error)
+    }
+}
+
+/// The inputs of a compaction.
+struct CompactionInputs {
+    files: Vec<Arc<FileHandle>>,
+    columns: Vec<ColumnDef>,
+    retyped: MultiTypeFields,
+    tombstones: Vec<Arc<DatabaseTombstone>>,
+    /// The number of the table's last delete.
+    clean_seq: u64,
+    /// Nanoseconds since 1970: earlier rows are left out.
+    retained_since: i64,
+}
+
+/// Compacts files of a table. An urgent compaction yields to other work for no longer than it has worked itself.
+pub(crate) fn run(
+    state: &EngineState,
+    table: &Arc<Table>,
+    job: &CompactionJob,
+    is_urgent: bool,
+) -> std::result::Result<CompactionStats, CompactionError> {
+    let retained_since = retained_since(state, table);
+    let inputs = snapshot_inputs(table, &job.inputs, retained_since)
+        .ok_or(CompactionError::InputsChanged)?;
+    let mut pending = PendingFiles {
+        state,
+        files: Vec::new(),
+    };
+    let throttle = Throttle::new(state, &inputs.files, is_urgent);
+    let result = write_outputs(state, table, job, &inputs, &mut pending.files, throttle)
+        .and_then(|()| replace_inputs(state, table, &inputs, &mut pending));
+    let files = result.map_err(|error| attribute_error(state, &inputs, error))?;
+    let total = |metric: fn(&FileEntry) -> u64, files: &[FileEntry]| files.iter().map(metric).sum();
+    Ok(CompactionStats {
+        files: inputs.files.len() as u64,
+        rows: total(|file| file.rows, &files),
+        bytes_read: inputs.files.iter().map(|file| file.bytes).sum(),
+        bytes_written: total(|file| file.bytes, &files),
+    })
+}
+
+/// New files that are not in the catalog yet. They are removed if the compaction stops early, even by a panic; a file
+/// that cannot be removed is orphaned, and the next start removes it.
+struct PendingFiles<'a> {
+    state: &'a EngineState,
+    files: Vec<FileEntry>,
+}
+
+impl PendingFiles<'_> {
+    /// Keeps the files: they are in the catalog from now on, or may be.
+    fn keep(&mut self) -> Vec<FileEntry> {
+        std::mem::take(&mut self.files)
+    }
+}
+
+impl Drop for PendingFiles<'_> {
+    fn drop(&mut self) {
+        for file in &self.files {
+            if let Err(error) = self.state.data.remove(file) {
+                tracing::warn!(%error, "cannot remove file; it stays until the next start");
+            }
+        }
+    }
+}
+
+/// Finds out which of the inputs an error is about, if any.
+fn attribute_error(
+    state: &EngineState,
+    inputs: &CompactionInputs,
+    failure: CompactionError,
+) -> CompactionError {
+    let CompactionError::Failed(error) = failure else {
+        return failure;
+    };
+    let is_cause = |file: &&Arc<FileHandle>| error.path() == Some(&*state.data.local_path(file));
+    let files: Vec<String> = inputs
+        .files
+        .iter()
+        .filter(is_cause)
+        .map(|file| file.path.clone())
+        .collect();
+    match files.is_empty() {
+        true => CompactionError::Failed(error),
+        false => CompactionError::CorruptInput { files, error },
+    }
+}
+
+/// The time before which rows of a table are not written again, since they have expired.
+fn retained_since(state: &EngineState, table: &Table) -> i64 {
+    let policy = state.policy_for(&table.stored_name);
+    let policy = policy.filter(|_| state.config.retention.enabled);
+    let retained_since = policy.and_then(|policy| state.removal_cutoff(&policy));
+    retained_since.unwrap_or(i64::MIN)
+}
+
+/// The files with the data of their table that a compaction needs; `None` if one of the files is gone.
+fn snapshot_inputs(table: &Table, ids: &[u64], retained_since: i64) -> Option<CompactionInputs> {
+    let inner = table.read();
+    let find = |id: &u64| inner.files.iter().find(|file| file.id == *id).cloned();
+    let files: Option<Vec<Arc<FileHandle>>> = ids.iter().map(find).collect();
+    let files = files?;
+    let earliest = files.iter().map(|file| file.min_time).min();
+    let affects_any_file =
+        |tombstone: &&ResolvedTombstone| files.iter().any(|file| tombstone.applies_to_file(file));
+    let applicable = inner.tombstones.iter().filter(affects_any_file);
+    let tombstones = applicable
+        .map(|resolved| resolved.definition.clone())
+        .collect();
+    let (columns, retyped) = inner.read_columns();
+    Some(CompactionInputs {
+        columns,
+        retyped,
+        tombstones,
+        clean_seq: inner.tombstones.newest_seq(),
+        retained_since: match earliest {
+            Some(earliest) if earliest < retained_since => retained_since,
+            _ => i64::MIN,
+        },
+        files,
+    })
+}
+
+fn write_outputs(
+    state: &EngineState,
+    table: &Table,
+    job: &CompactionJob,
+    inputs: &CompactionInputs,
+    written: &mut Vec<FileEntry>,
+    mut throttle: Throttle<'_>,
+) -> std::result::Result<(), CompactionError> {
+    for file in &inputs.files {
+        // Corrupt data that can still be read would otherwise get new, valid checksums.
+        state.data.verify(file)?;
+        throttle.wait(0)?;
+    }
+    let memory = state.config.compaction.memory_per_compaction();
+    let mut outputs = OutputWriters::new(state, table, job, inputs);
+    let mut walk = SeriesMerger::new(SeriesMergeSpec {
+        data: &state.data,
+        files: &inputs.files,
+        runs: &[],
+        filter: None,
+        columns: &inputs.columns,
+        tombstones: &inputs.tombstones,
+        time: (inputs.retained_since, i64::MAX),
+        max_rows: CHUNK_ROWS,
+        max_bytes: memory as u64 / 4,
+    })?;
+    while let Some(chunk) = walk.next_batch()? {
+        let rows = chunk.rows.len();
+        outputs.push(chunk)?;
+        throttle.wait(rows)?;
+    }
+    for writer in outputs.writers.into_iter().flatten() {
+        written.push(writer.finish()?);
+    }
+    let names = written.iter().map(|file| file.path.as_str());
+    state.data.store().sync_directories(names)?;
+    Ok(())
+}
+
+/// The new files, one for each time span of the layout that has rows.
+struct OutputWriters<'a> {
+    state: &'a EngineState,
+    table: &'a Table,
+    inputs: &'a CompactionInputs,
+    /// The memory for the unwritten rows of each file, in bytes.
+    group_bytes: usize,
+    layout: OutputLayout,
+    /// The length of a partition in nanoseconds.
+    partition_ns: i64,
+    writers: Vec<Option<FileWriter>>,
+}
+
+impl<'a> OutputWriters<'a> {
+    fn new(
+        state: &'a EngineState,
+        table: &'a Table,
+        job: &CompactionJob,
+        inputs: &'a CompactionInputs,
+    ) -> Self {
+        let file_count = job.layout.file_count;
+        Self {
+            state,
+            table,
+            inputs,
+            group_bytes: state.config.compaction.memory_per_compaction() / 2 / file_count as usize,
+            layout: job.layout,
+            partition_ns: state.partition_ns(&table.stored_name),
+            writers: (0..file_count).map(|_| None).collect(),
+        }
+    }
+
+    fn push(&mut self, chunk: MergedBatch) -> Result<()> {
+        let MergedBatch { keys, mut rows } = chunk;
+        if !self.state.config.layout.keep_versions {
+            self.inputs.retyped.remove_overwritten(&mut rows);
+        }
+        let series_key = |id: SeriesId| keys[id as usize].clone();
+        if self.writers.len() == 1 {
+            return self.writer(0)?.push(&rows, &series_key);
+        }
+        for index in 0..self.writers.len() {
+            let ranges = self.rows_for_output(index, &rows);
+            if !ranges.is_empty() {
+                let rows = rows.take_ranges(&ranges, None);
+                self.writer(index)?.push(&rows, &series_key)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The rows that belong in an output file. The first and the last file also take the rows beyond the slot.
+    fn rows_for_output(&self, index: usize, rows: &Rows) -> Vec<Range<usize>> {
+        let boundary = |index: usize| self.layout.start_time(index as u64);
+        let mut ranges = Vec::new();
+        for (_, range) in rows.by_series() {
+            let times = &rows.times[range.clone()];
+            let from = match index {
+                0 => 0,
+                index => times.partition_point(|time| *time < boundary(index)),
+            };
+            let to = match index + 1 == self.writers.len() {
+                true => times.len(),
+                false => times.partition_point(|time| *time < boundary(index + 1)),
+            };
+            if from < to {
+                ranges.push(range.start + from..range.start + to);
+            }
+        }
+        ranges
+    }
+
+    fn writer(&mut self, index: usize) -> Result<&mut FileWriter> {
+        let spec = match &self.writers[index] {
+            Some(_) => None,
+            None => Some(self.spec(index)),
+        };
+        let slot = &mut self.writers[index];
+        if let Some(spec) = spec {
+            *slot = Some(self.state.data.writer(spec)?);
+        }
+        slot.as_mut().ok_or_else(|| {
+            StorageError::Stopped("compaction has no writer for an output file".into())
+        })
+    }
+
+    fn spec(&self, index: usize) -> FileSpec {
+        let files = &self.inputs.files;
+        let versions = Version::bounds(files.iter().map(|file| file.versions()));
+        let keep_versions = self.state.config.layout.needs_versions(versions);
+        let calls = self.inputs.columns.len();
+        let lookups: Vec<_> = files.iter().map(|file| file.column_lookup(calls)).collect();
+        let is_in_inputs = |definition: &ColumnDef| {
+            let tombstones = &self.inputs.tombstones;
+            let is_dropped = |versions| {
+                let mut tombstones = tombstones.iter();
+                tombstones.any(|tombstone| tombstone.drops_field(&definition.name, versions))
+            };
+            files.iter().zip(&lookups).any(|(file, has_column)| {
+                has_column(&definition.physical) && !is_dropped(file.versions())
+            })
+        };
+        let columns = (0..).zip(&self.inputs.columns);
+        let fields = columns.filter(|(_, definition)| is_in_inputs(definition));
+        let keys: BTreeSet<String> = files
+            .iter()
+            .flat_map(|file| file.tag_keys.clone())
+            .collect();
+        let id = self.state.inventory.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let start = self.layout.start_time(index as u64);
+        FileSpec {
+            id,
+            path: data_file_path(&self.table.stored_name, start, self.layout.length, id),
+            fields: fields
+                .map(|(id, definition): (ColumnId, &ColumnDef)| FieldColumn {
+                    id,
+                    definition: definition.clone(),
+                    value_versions: keep_versions,
+                })
+                .collect(),
+            tags: tag_columns(keys, &self.inputs.columns),
+            keep_versions,
+            group_rows: ROW_GROUP_ROWS,
+            group_bytes: self.group_bytes,
+            clean_seq: match Invariant::PurgeOnlyEarlierDeletes.is_broken_by(&*self.state.faults) {
+                false => self.inputs.clean_seq,
+                true => self.inputs.clean_seq + 1,
+            },
+            partition_ns: (self.layout.length > self.partition_ns).then_some(self.partition_ns),
+        }
+    }
+}
+
+/// Replaces the inputs by the new files in one transaction.
+fn replace_inputs(
+    state: &EngineState,
+    table: &Table,
+    inputs: &CompactionInputs,
+    pending: &mut PendingFiles<'_>,
+) -> std::result::Result<Vec<FileEntry>, CompactionError> {
+    let ids: Vec<u64> = inputs.files.iter().map(|file| file.id).collect();
+    // Under this lock no table can be dropped between the check and the commit.
+    let positions = state.positions.lock();
+    let inputs_exist = snapshot_inputs(table, &ids, i64::MIN).is_some();
+    // A longer policy makes rows visible again that this compaction has left out, and so does a corrected clock.
+    if table.is_dropped() || !inputs_exist || retained_since(state, table) < inputs.retained_since {
+        return Err(CompactionError::InputsChanged);
+    }
+    let written = pending.keep();
+    let mut changes = CatalogTransaction::default();
+    let removed = inputs.files.iter().map(|file| &***file);
+    if Invariant::OneTransaction.is_broken_by(&*state.faults) {
+        changes.replace_files(&table.stored_name, removed, std::iter::empty());
+        let removal = std::mem::take(&mut changes);
+        state
+            .catalog
+            .commit(removal)
+            .map_err(CompactionError::OutcomeUnknown)?;
+        changes.replace_files(&table.stored_name, std::iter::empty(), written.iter());
+    } else {
+        changes.replace_files(&table.stored_name, removed, written.iter());
+    }
+    changes.position(&state.position_record(positions.flushed));
+    state
+        .catalog
+        .commit(changes)
+        .map_err(CompactionError::OutcomeUnknown)?;
+    let handles = written
+        .iter()
+        .map(|file| state.new_file_handle(file.clone()));
+    let arrived_ms = inputs.files.iter().map(|file| file.arrived_ms()).max();
+    let handles = handles.inspect(|file| file.set_flushed_ms(arrived_ms.unwrap_or(0)));
+    let handles = handles.collect();
+    table.write().replace_files(&ids, handles);
+    if Invariant::ReadersKeepFiles.is_broken_by(&*state.faults) {
+        for file in &inputs.files {
+            state.data.remove(file)?;
+        }
+    }
+    if inputs.retained_since > i64::MIN {
+        table.mark_rows_expired();
+        let name = table.name();
+        tracing::info!(
+            database = name.database,
+            policy = name.policy,
+            measurement = name.measurement,
+            before_ns = inputs.retained_since,
+            "a compaction removed expired points"
+        );
+    }
+    Ok(written)
+}

@@ -1,0 +1,165 @@
+//! Removes series without points from the index, and the columns of measurements without series. The search for such
+//! series reads memory and files without any lock, while writes continue.
+
+use std::sync::Arc;
+
+use crate::catalog::CatalogTransaction;
+use crate::catalog::record::TableName;
+use crate::ddl::{discard_tables, mark_files_as_garbage};
+use crate::error::{Result, StorageError};
+use crate::files::FileHandle;
+use crate::read::series_with_points::PointSources;
+use crate::series::SeriesId;
+use crate::series::tag_index::SeriesSet;
+use crate::state::EngineState;
+use crate::table::Table;
+use crate::table::watch::WriteWatch;
+
+/// The number of series that are removed under one hold of the lock of the positions. Writes wait meanwhile.
+const SERIES_BATCH_SIZE: usize = 1_000;
+
+/// Removes the series without a visible point from the index, unless they were written since the watch began.
+pub(crate) fn remove_empty_series(
+    state: &EngineState,
+    table: &Table,
+    watch: &WriteWatch,
+    series: SeriesSet,
+) -> Result<()> {
+    let empty = find_empty_series(state, table, series)?;
+    remove_unwritten_series(state, table, watch, &empty)
+}
+
+/// Removes series that are known to have no points from the index, unless they were written since the watch began.
+pub(crate) fn remove_unwritten_series(
+    state: &EngineState,
+    table: &Table,
+    watch: &WriteWatch,
+    empty: &SeriesSet,
+) -> Result<()> {
+    let empty: Vec<SeriesId> = empty.iter().collect();
+    for batch in empty.chunks(SERIES_BATCH_SIZE) {
+        if state.deletes.is_stopped() {
+            return Err(StorageError::Stopped(
+                "the series index cleanup resumes after a restart".into(),
+            ));
+        }
+        let _positions = state.positions.lock();
+        remove_series(state, table, &watch.unwritten(batch))?;
+    }
+    remove_table_if_empty(state, &table.stored_name)
+}
+
+/// Removes series from the index whose points are all deleted, but which a crash left there.
+pub(crate) fn remove_deleted_series(state: &EngineState, table: &Arc<Table>) -> Result<()> {
+    let matched = {
+        let inner = table.read();
+        let mut matched = SeriesSet::new();
+        for resolved in inner.tombstones.iter() {
+            matched |= resolved.matched_series();
+        }
+        matched & inner.series.live()
+    };
+    if matched.is_empty() {
+        return Ok(());
+    }
+    let empty: Vec<SeriesId> = find_empty_series(state, table, matched)?.iter().collect();
+    remove_series(state, table, &empty)?;
+    remove_table_if_empty(state, &table.stored_name)
+}
+
+/// Removes series from the index and the catalog.
+fn remove_series(state: &EngineState, table: &Table, series: &[SeriesId]) -> Result<()> {
+    let mut changes = CatalogTransaction::default();
+    let series: Vec<SeriesId> = {
+        let inner = table.read();
+        let series = series.iter().copied();
+        series.filter(|id| inner.series.is_live(*id)).collect()
+    };
+    if series.is_empty() || table.is_dropped() {
+        return Ok(());
+    }
+    {
+        let mut inner = table.write();
+        for id in &series {
+            changes.remove_series(&table.stored_name, inner.series.key(*id));
+            inner.series.drop_series(*id);
+        }
+    }
+    // If this change is lost, the next start finds the tombstone, or the records of removed files, and searches for
+    // series without points again.
+    state.catalog.prepare(changes)
+}
+
+/// The series that have no visible point any more.
+fn find_empty_series(
+    state: &EngineState,
+    table: &Table,
+    candidates: SeriesSet,
+) -> Result<SeriesSet> {
+    if candidates.is_empty() {
+        return Ok(candidates);
+    }
+    let (runs, mut files, tombstones) = {
+        let inner = table.read();
+        let runs: Vec<_> = inner
+            .memtable
+            .runs()
+            .iter()
+            .chain(&inner.frozen)
+            .cloned()
+            .collect();
+        (runs, inner.files.clone(), inner.tombstones.clone())
+    };
+    // Most series are in the latest files.
+    files.sort_by_key(|file: &Arc<FileHandle>| std::cmp::Reverse(file.max_time));
+    let sources = PointSources {
+        table,
+        runs: &runs,
+        files: &files,
+        tombstones: &tombstones,
+        data: &state.data,
+        time: (i64::MIN, i64::MAX),
+    };
+    let present = sources.series_with_points(&candidates)?;
+    Ok(candidates - present)
+}
+
+/// Forgets the columns of a measurement that has no series left in a policy, as InfluxDB does. No tombstone is needed,
+/// since everything hidden was already deleted.
+fn remove_table_if_empty(state: &EngineState, name: &TableName) -> Result<()> {
+    remove_table_if(state, name, |table| table.read().series.is_empty()).map(|_was_empty| ())
+}
+
+/// Forgets a measurement with all its series, unless one was written since the watch began; returns false then.
+pub(crate) fn remove_table_if_unwritten(
+    state: &EngineState,
+    table: &Arc<Table>,
+    watch: &WriteWatch,
+) -> Result<bool> {
+    let should_remove = |current: &Arc<Table>| Arc::ptr_eq(current, table) && watch.is_empty();
+    remove_table_if(state, &table.stored_name, should_remove)
+}
+
+fn remove_table_if(
+    state: &EngineState,
+    name: &TableName,
+    should_remove: impl FnOnce(&Arc<Table>) -> bool,
+) -> Result<bool> {
+    if state.config.layout.keep_versions {
+        // Other nodes may still send points, with the types of the existing columns.
+        return Ok(false);
+    }
+    let _positions = state.positions.lock();
+    let table = state.schema.read().stored_table(name).cloned();
+    let Some(table) = table.filter(should_remove) else {
+        return Ok(false);
+    };
+    let tables = [table];
+    let mut changes = CatalogTransaction::default();
+    changes.remove_table(name);
+    mark_files_as_garbage(&mut changes, &tables);
+    state.catalog.commit(changes)?;
+    let removed = state.schema.write().remove_tables(|other| other == name);
+    discard_tables(state, &removed);
+    Ok(true)
+}

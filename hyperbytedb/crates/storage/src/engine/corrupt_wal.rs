@@ -1,0 +1,99 @@
+//! Starting with a corrupt WAL: the readable entries are replayed, and the missing ones are reported.
+
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
+
+use rocksdb_files::CORRUPT_COPY_SUFFIX;
+
+use crate::catalog::CatalogTransaction;
+use crate::config::SyncPolicy;
+use crate::error::{Result, StorageError};
+use crate::state::EngineState;
+
+/// Missing entries between others.
+#[derive(Debug, Default)]
+pub(super) struct MissingEntries {
+    count: u64,
+    /// The last entry before the first gap, and the next one after the last gap.
+    bounds: Option<(EntryPosition, EntryPosition)>,
+}
+
+/// An entry of the WAL: its number, and the time when it was created in milliseconds since 1970.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct EntryPosition {
+    pub sequence: u64,
+    pub millis: u64,
+}
+
+impl MissingEntries {
+    /// Records that `next` was read after `last`.
+    pub fn record_step(&mut self, last: EntryPosition, next: EntryPosition) {
+        let missing = next.sequence.saturating_sub(last.sequence + 1);
+        if missing > 0 {
+            self.count += missing;
+            let first = self.bounds.map_or(last, |(first, _)| first);
+            self.bounds = Some((first, next));
+        }
+    }
+}
+
+/// Reports lost entries after the replay. The copies of corrupt files prove the loss, even if a command or an
+/// interrupted start opened the WAL first. A node of a cluster fetches the missing entries from others.
+///
+/// # Errors
+/// When the catalog cannot be written.
+pub(super) fn report(state: &EngineState, missing: &MissingEntries) -> Result<()> {
+    let copies = corrupt_copies(state);
+    if copies.is_empty() {
+        return Ok(());
+    }
+    let (first, next) = missing.bounds.unzip();
+    tracing::error!(
+        entries = missing.count,
+        after = first.map(|entry| entry.sequence),
+        after_ms = first.map(|entry| entry.millis),
+        before = next.map(|entry| entry.sequence),
+        before_ms = next.map(|entry| entry.millis),
+        ?copies,
+        "the WAL is corrupt, or was at an earlier startup: the missing entries, and possibly its last ones, \
+         cannot be read"
+    );
+    let lost = &state.wal_entries_lost;
+    lost.store(missing.count, Ordering::Relaxed);
+    if needs_operator(state) {
+        return Ok(());
+    }
+    if state.replication.source.is_some() {
+        let mut changes = CatalogTransaction::default();
+        changes.syncing(true);
+        state.catalog.commit(changes)?;
+        state.replication.syncing.store(true, Ordering::Relaxed);
+    }
+    for copy in copies {
+        std::fs::remove_file(&copy)
+            .map_err(|error| StorageError::io("cannot remove", &copy, error))?;
+    }
+    Ok(())
+}
+
+/// Returns true if no other node can supply the lost entries. Where a power loss may take entries anyway, their loss is
+/// not reported.
+fn needs_operator(state: &EngineState) -> bool {
+    state.replication.source.is_none() && state.config.sync == SyncPolicy::Always
+}
+
+/// The copy of a corrupt WAL whose lost entries no node can supply, until somebody removes it.
+pub(super) fn retained_copy(state: &EngineState) -> Option<PathBuf> {
+    let copies = needs_operator(state).then(|| corrupt_copies(state));
+    copies?.into_iter().next()
+}
+
+fn corrupt_copies(state: &EngineState) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(&state.config.wal_dir);
+    let files = entries.into_iter().flatten().flatten();
+    let is_copy = |path: &PathBuf| {
+        let name = path.as_os_str().as_encoded_bytes();
+        name.ends_with(CORRUPT_COPY_SUFFIX.as_bytes())
+    };
+    files.map(|entry| entry.path()).filter(is_copy).collect()
+}

@@ -1,0 +1,176 @@
+//! The node's own entries, for sending to other nodes.
+
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use tokio::sync::watch;
+
+use crate::catalog::CatalogIdentity;
+use crate::engine::Engine;
+use crate::error::Result;
+use crate::flush::truncate::truncate;
+use crate::state::Positions;
+use crate::wal::{WalGap, WalWatermark, decode_header};
+
+/// WAL entries that clients wrote to this node, in order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LocalEntries {
+    /// Positions before the entries that are no longer in the WAL.
+    pub gap: Option<WalGap>,
+    pub entries: Vec<(u64, Bytes)>,
+    /// There are no other local entries up to this position.
+    pub through: u64,
+}
+
+/// The positions of the WAL and of the nodes that follow it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReplicationPosition {
+    pub positions: Positions,
+    pub acknowledged: u64,
+}
+
+/// A gap, the entries after it, and whether these are all.
+type WalScanResult = (Option<WalGap>, Vec<(u64, Bytes)>, bool);
+
+impl Engine {
+    /// The identity of this node's data towards other nodes.
+    #[must_use]
+    pub fn identity(&self) -> CatalogIdentity {
+        *self.state.identity.read()
+    }
+
+    /// Subscribes to the positions of the WAL.
+    #[must_use]
+    pub fn watch_positions(&self) -> watch::Receiver<Positions> {
+        self.state.positions_sender.subscribe()
+    }
+
+    /// The positions up to which the WALs of other nodes have been applied here.
+    #[must_use]
+    pub fn watermarks(&self) -> Vec<WalWatermark> {
+        self.state.replication.watermarks.lock().list()
+    }
+
+    /// The position up to which a node's WAL has been applied here.
+    #[must_use]
+    pub fn watermark(&self, node: u64, wal_id: u64) -> u64 {
+        self.state
+            .replication
+            .watermarks
+            .lock()
+            .through(node, wal_id)
+    }
+
+    /// The positions of the WAL, and the part that is acknowledged.
+    #[must_use]
+    pub fn replication_position(&self) -> ReplicationPosition {
+        let stream = self.state.replication.source.as_ref();
+        ReplicationPosition {
+            positions: self.positions(),
+            acknowledged: stream.map_or(0, |stream| stream.acknowledged.load(Ordering::Acquire)),
+        }
+    }
+
+    /// The durable entries above a position that clients wrote to this node, as encoded in the WAL: about `bytes_max`
+    /// bytes, but at least one entry. Reads the disk unless the position is among the newest ones.
+    ///
+    /// # Errors
+    /// When the WAL cannot be read.
+    pub fn local_entries(&self, after: u64, bytes_max: usize) -> Result<LocalEntries> {
+        let durable = self.positions().durable;
+        if after >= durable {
+            return Ok(LocalEntries {
+                gap: None,
+                entries: Vec::new(),
+                through: after,
+            });
+        }
+        let stream = self.state.replication.source.as_ref();
+        let in_memory =
+            stream.and_then(|stream| stream.ring.lock().entries(after, durable, bytes_max));
+        let (gap, entries, complete) = match in_memory {
+            Some(entries) => {
+                // If there are entries, the next one may have been left out for its size.
+                let is_complete = entries.is_empty();
+                (None, entries, is_complete)
+            }
+            None => self.entries_on_disk(after, durable, bytes_max)?,
+        };
+        let through = match (complete, entries.last()) {
+            (false, Some((last, _))) => *last,
+            _ => durable,
+        };
+        Ok(LocalEntries {
+            gap,
+            entries,
+            through,
+        })
+    }
+
+    /// As [`Engine::local_entries`], but reads the WAL on disk; true if the entries are all there are.
+    fn entries_on_disk(&self, after: u64, durable: u64, bytes_max: usize) -> Result<WalScanResult> {
+        let (mut entries, mut bytes, mut complete) = (Vec::new(), 0, true);
+        let mut gap = None;
+        let mut is_first = true;
+        self.state.wal.scan(after + 1, |position, entry| {
+            if position > durable {
+                return Ok(false);
+            }
+            if std::mem::take(&mut is_first) && position > after + 1 {
+                gap = Some(WalGap {
+                    after,
+                    through: position - 1,
+                });
+            }
+            if decode_header(entry).is_none_or(|header| header.replicated) {
+                return Ok(true);
+            }
+            if bytes > 0 && bytes + entry.len() > bytes_max {
+                complete = false;
+                return Ok(false);
+            }
+            bytes += entry.len();
+            entries.push((position, Bytes::copy_from_slice(entry)));
+            Ok(true)
+        })?;
+        if is_first {
+            // The WAL has none of these entries any more.
+            gap = Some(WalGap {
+                after,
+                through: durable,
+            });
+        }
+        Ok((gap, entries, complete))
+    }
+
+    /// Sets cluster time, in nanoseconds since 1970, and the maximum skew of the wall clock from it, in milliseconds.
+    pub fn set_cluster_time(&self, now_ns: i64, max_skew_ms: u64) {
+        self.state.clock.set_cluster_time(now_ns, max_skew_ms);
+    }
+
+    /// A version for a change that the cluster is to order: higher than all that this node has issued or stored.
+    #[must_use]
+    pub fn next_version(&self) -> crate::clock::Version {
+        self.state.clock.next()
+    }
+
+    /// Records that local entries up to a position have reached all other nodes, or are kept for them elsewhere, so
+    /// that the WAL need not keep them any more. The position never goes back.
+    ///
+    /// # Errors
+    /// When the WAL cannot be truncated.
+    pub fn acknowledge(&self, position: u64) -> Result<()> {
+        let Some(stream) = &self.state.replication.source else {
+            return Ok(());
+        };
+        let position = position.min(self.positions().visible);
+        let previous = stream.acknowledged.fetch_max(position, Ordering::AcqRel);
+        let flushed = self.positions().flushed;
+        // A flush truncates all entries acknowledged by then. This truncates the ones that were acknowledged too late
+        // for it.
+        match previous < flushed && position >= flushed {
+            true => truncate(&self.state),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,469 @@
+//! Walks over the series of several sources in the order of their keys. For a few series at a time, it reads the rows
+//! from all sources and merges them. So sources of any size are merged in bounded memory, and in the order in which
+//! files are written.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::catalog::file::FileEntry;
+use crate::catalog::record::ColumnDef;
+use crate::clock::Version;
+use crate::error::Result;
+use crate::files::FileHandle;
+use crate::parquet::PAGE_ROWS;
+use crate::parquet::access::DataFiles;
+use crate::parquet::footer::Footer;
+use crate::parquet::read::{ReadMode, RowRange, select_series_rows};
+use crate::parquet::series_ranges::{SeriesReader, SeriesSpan};
+use crate::rows::merge::{MergeOptions, TombstoneFilter, merge};
+use crate::rows::{ColumnId, Rows};
+use crate::series::SeriesId;
+use crate::series::tag_index::SeriesSet;
+use crate::table::tombstone::DatabaseTombstone;
+
+#[cfg(test)]
+mod tests;
+
+/// Returns the key of a series id.
+pub type SeriesKeyFn<'a> = &'a dyn Fn(SeriesId) -> Vec<u8>;
+
+/// Returns true if the series of a key is wanted.
+pub type KeyFilter<'a> = &'a dyn Fn(&[u8]) -> bool;
+
+/// The sources and options of a merge.
+pub struct SeriesMergeSpec<'a> {
+    pub data: &'a DataFiles,
+    pub files: &'a [Arc<FileHandle>],
+    /// Rows in memory, each with a function that returns the keys of their series.
+    pub runs: &'a [(&'a Rows, SeriesKeyFn<'a>)],
+    /// All series if absent.
+    pub filter: Option<KeyFilter<'a>>,
+    /// The columns of the table, by id.
+    pub columns: &'a [ColumnDef],
+    /// The tombstones that may hide points of a source.
+    pub tombstones: &'a [Arc<DatabaseTombstone>],
+    /// Only rows within these bounds are read, both included.
+    pub time: (i64, i64),
+    /// The approximate number of rows that are read at once.
+    pub max_rows: u64,
+    /// The approximate memory for these rows in bytes. A few rows are read in any case.
+    pub max_bytes: u64,
+}
+
+/// The minimum number of rows that are read at once.
+const MIN_BATCH_ROWS: u64 = 256;
+
+/// Merged rows of some series.
+pub struct MergedBatch {
+    /// Ascending. The first key may be the last one of the previous batch.
+    pub keys: Vec<Vec<u8>>,
+    /// Sorted, with each (series, time) once. The id of a series is its position in `keys`.
+    pub rows: Rows,
+}
+
+/// A merge in progress.
+pub struct SeriesMerger<'a> {
+    spec: SeriesMergeSpec<'a>,
+    sources: Vec<MergeSource<'a>>,
+    /// The remaining slices of a series that is split by time.
+    split: Option<SplitSeries>,
+}
+
+/// A source, with the current position in it.
+enum MergeSource<'a> {
+    File {
+        file: &'a FileEntry,
+        footer: Arc<Footer>,
+        columns: Vec<(ColumnId, String)>,
+        series: FileSeries,
+    },
+    Run {
+        rows: &'a Rows,
+        /// The keys of the series, with the positions of their rows.
+        series: Vec<(Vec<u8>, SeriesSpan)>,
+        next: usize,
+    },
+}
+
+/// The series of a file in the order of keys.
+enum FileSeries {
+    /// In the order of the file's list.
+    Sorted(Box<SeriesReader>),
+    /// In an old file with another order of series; the next one is last.
+    Buffered(Vec<(Vec<u8>, SeriesSpan)>),
+}
+
+/// The rows of one series in one source.
+#[derive(Clone, Copy)]
+struct SourceSpan {
+    source: usize,
+    span: SeriesSpan,
+}
+
+/// A series with more rows than are read at once.
+struct SplitSeries {
+    key: Vec<u8>,
+    spans: Vec<SourceSpan>,
+    /// Slices of time with both ends included; the last one comes first.
+    slices: Vec<(i64, i64)>,
+}
+
+impl<'a> SeriesMerger<'a> {
+    /// Opens the sources.
+    ///
+    /// # Errors
+    /// When a file is missing or damaged.
+    pub fn new(mut spec: SeriesMergeSpec<'a>) -> Result<Self> {
+        let mut sources = Vec::with_capacity(spec.files.len() + spec.runs.len());
+        for file in spec.files {
+            sources.push(MergeSource::from_file(&spec, file)?);
+        }
+        for (rows, series_key) in spec.runs {
+            sources.push(MergeSource::from_run(rows, series_key));
+        }
+        let row_bytes = sources
+            .iter()
+            .map(MergeSource::row_bytes)
+            .max()
+            .unwrap_or(0);
+        let rows_in_budget = (spec.max_bytes / row_bytes.max(1)).max(MIN_BATCH_ROWS);
+        spec.max_rows = spec.max_rows.min(rows_in_budget);
+        Ok(Self {
+            spec,
+            sources,
+            split: None,
+        })
+    }
+
+    /// The next rows, or `None` at the end.
+    ///
+    /// # Errors
+    /// When a file is missing or damaged.
+    pub fn next_batch(&mut self) -> Result<Option<MergedBatch>> {
+        loop {
+            let Some((keys, spans, time)) = self.plan_next_batch()? else {
+                return Ok(None);
+            };
+            let rows = self.merge_batch(&keys, &spans, time)?;
+            if !rows.is_empty() {
+                return Ok(Some(MergedBatch { keys, rows }));
+            }
+        }
+    }
+
+    /// The next series with the positions of its rows, and their range of time.
+    fn plan_next_batch(&mut self) -> Result<Option<BatchPlan>> {
+        if let Some(split) = &mut self.split {
+            if let Some(slice) = split.slices.pop() {
+                let spans = split.spans.iter().map(|span| (0, *span)).collect();
+                return Ok(Some((vec![split.key.clone()], spans, slice)));
+            }
+            self.split = None;
+        }
+        let (mut keys, mut spans, mut rows) = (Vec::new(), Vec::new(), 0);
+        while let Some(key) = self.next_key() {
+            let key_spans = self.spans_for_key(&key);
+            if self.spec.filter.is_some_and(|filter| !filter(&key)) {
+                for entry in &key_spans {
+                    self.sources[entry.source].advance(self.spec.data)?;
+                }
+                continue;
+            }
+            let series_rows: u64 = key_spans.iter().map(|entry| entry.span.rows).sum();
+            if !keys.is_empty() && rows + series_rows > self.spec.max_rows {
+                break;
+            }
+            for entry in &key_spans {
+                self.sources[entry.source].advance(self.spec.data)?;
+            }
+            if series_rows > self.spec.max_rows {
+                let slices = self.slices(&key_spans);
+                self.split = Some(SplitSeries {
+                    key,
+                    spans: key_spans,
+                    slices,
+                });
+                return self.plan_next_batch();
+            }
+            let id = keys.len() as SeriesId;
+            spans.extend(key_spans.into_iter().map(|entry| (id, entry)));
+            keys.push(key);
+            rows += series_rows;
+        }
+        Ok((!keys.is_empty()).then_some((keys, spans, self.spec.time)))
+    }
+
+    /// The lowest key that has not been merged yet.
+    fn next_key(&self) -> Option<Vec<u8>> {
+        let series = self.sources.iter().filter_map(MergeSource::current);
+        series.map(|(key, _)| key).min().map(<[u8]>::to_vec)
+    }
+
+    fn spans_for_key(&self, key: &[u8]) -> Vec<SourceSpan> {
+        let sources = self.sources.iter().enumerate();
+        let spans = sources.filter_map(|(source, input)| {
+            let (current_key, span) = input.current()?;
+            (current_key == key).then_some(SourceSpan { source, span })
+        });
+        spans.collect()
+    }
+
+    /// Splits the times of a series along the bounds of its pages, into slices with about as many rows as are read at
+    /// once.
+    fn slices(&self, spans: &[SourceSpan]) -> Vec<(i64, i64)> {
+        let mut pages: Vec<(i64, u64)> = Vec::new();
+        for entry in spans {
+            self.sources[entry.source].add_pages(entry.span, &mut pages);
+        }
+        pages.sort_unstable();
+        let (mut from, to) = self.spec.time;
+        let (mut slices, mut rows) = (Vec::new(), 0);
+        for (max_time, page_rows) in pages {
+            rows += page_rows;
+            if rows >= self.spec.max_rows && max_time >= from && max_time < to {
+                slices.push((from, max_time));
+                (from, rows) = (max_time + 1, 0);
+            }
+        }
+        slices.push((from, to));
+        slices.reverse();
+        slices
+    }
+
+    fn merge_batch(
+        &self,
+        keys: &[Vec<u8>],
+        spans: &[(SeriesId, SourceSpan)],
+        time: (i64, i64),
+    ) -> Result<Rows> {
+        let mut by_source: Vec<Vec<(SeriesId, SeriesSpan)>> = vec![Vec::new(); self.sources.len()];
+        for (id, entry) in spans {
+            by_source[entry.source].push((*id, entry.span));
+        }
+        let mut inputs = Vec::new();
+        for (source, series) in self.sources.iter().zip(by_source) {
+            if !series.is_empty() {
+                inputs.push(source.read(self.spec.data, &series, time)?);
+            }
+        }
+        let sources: Vec<&Rows> = inputs.iter().filter(|rows| !rows.is_empty()).collect();
+        let tombstones = BatchTombstones::new(&self.spec, keys);
+        Ok(merge(
+            &sources,
+            &MergeOptions {
+                time,
+                tombstones: &tombstones,
+                ..MergeOptions::default()
+            },
+        ))
+    }
+}
+
+/// Keys of series, the positions of their rows, and their range of time.
+type BatchPlan = (Vec<Vec<u8>>, Vec<(SeriesId, SourceSpan)>, (i64, i64));
+
+impl<'a> MergeSource<'a> {
+    fn from_file(spec: &SeriesMergeSpec<'a>, file: &'a FileEntry) -> Result<Self> {
+        let footer = spec.data.footer_uncached(file)?;
+        let has_column = file.column_lookup(spec.columns.len());
+        let columns = (0..)
+            .zip(spec.columns)
+            .filter(|(_, column)| has_column(&column.physical));
+        let columns = columns.map(|(id, column)| (id, column.physical.clone()));
+        let mut reader = spec.data.series_reader(file, &footer)?;
+        let series = match footer.is_sorted() {
+            true => FileSeries::Sorted(Box::new(reader)),
+            false => {
+                let mut entries = Vec::new();
+                while let Some((key, span)) = reader.current() {
+                    entries.push((key.to_vec(), span));
+                    let advanced = reader.advance();
+                    advanced.ok_or_else(|| spec.data.corrupt_series_error(file))?;
+                }
+                entries.sort_unstable_by(|a, b| b.0.cmp(&a.0));
+                FileSeries::Buffered(entries)
+            }
+        };
+        Ok(Self::File {
+            file,
+            columns: columns.collect(),
+            footer,
+            series,
+        })
+    }
+
+    fn from_run(rows: &'a Rows, series_key: SeriesKeyFn<'_>) -> Self {
+        let to_span = |range: Range<usize>| SeriesSpan {
+            first_row: range.start as u64,
+            rows: range.len() as u64,
+            min_time: rows.times[range.start],
+            max_time: rows.times[range.end - 1],
+        };
+        let series = rows.by_series();
+        let series = series.map(|(id, range)| (series_key(id), to_span(range)));
+        let mut series: Vec<(Vec<u8>, SeriesSpan)> = series.collect();
+        series.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        Self::Run {
+            rows,
+            series,
+            next: 0,
+        }
+    }
+
+    /// The approximate memory of a row in bytes.
+    fn row_bytes(&self) -> u64 {
+        match self {
+            MergeSource::File { footer, .. } => footer.row_bytes(),
+            MergeSource::Run { rows, .. } => (rows.data_bytes() / rows.len().max(1)) as u64,
+        }
+    }
+
+    /// The next series of the source.
+    fn current(&self) -> Option<(&[u8], SeriesSpan)> {
+        let entry = match self {
+            MergeSource::File {
+                series: FileSeries::Sorted(reader),
+                ..
+            } => return reader.current(),
+            MergeSource::File {
+                series: FileSeries::Buffered(entries),
+                ..
+            } => entries.last(),
+            MergeSource::Run { series, next, .. } => series.get(*next),
+        };
+        entry.map(|(key, span)| (key.as_slice(), *span))
+    }
+
+    /// Moves on to the following series.
+    fn advance(&mut self, data: &DataFiles) -> Result<()> {
+        match self {
+            MergeSource::File { file, series, .. } => match series {
+                FileSeries::Sorted(reader) => {
+                    let advanced = reader.advance();
+                    return advanced.ok_or_else(|| data.corrupt_series_error(file));
+                }
+                FileSeries::Buffered(entries) => drop(entries.pop()),
+            },
+            MergeSource::Run { next, .. } => *next += 1,
+        }
+        Ok(())
+    }
+
+    /// Adds the pages of a series: the last time of each, and its number of rows.
+    fn add_pages(&self, span: SeriesSpan, pages: &mut Vec<(i64, u64)>) {
+        match self {
+            MergeSource::File { footer, .. } => {
+                let span_pages = footer.pages_in_span(span);
+                // A page may also contain times of other series.
+                pages.extend(
+                    span_pages.map(|(page, rows)| (page.max_time.min(span.max_time), rows)),
+                );
+                if footer.pages.is_empty() {
+                    pages.push((span.max_time, span.rows));
+                }
+            }
+            MergeSource::Run { rows, .. } => {
+                let times = &rows.times[row_range(span)];
+                let time_pages = times.chunks(PAGE_ROWS);
+                let page_ends =
+                    time_pages.filter_map(|page| Some((*page.last()?, page.len() as u64)));
+                pages.extend(page_ends);
+            }
+        }
+    }
+
+    /// Reads the rows of some series, under the given ids.
+    fn read(
+        &self,
+        data: &DataFiles,
+        series: &[(SeriesId, SeriesSpan)],
+        time: (i64, i64),
+    ) -> Result<Rows> {
+        match self {
+            MergeSource::File {
+                file,
+                footer,
+                columns,
+                ..
+            } => {
+                let mut spans = series.to_vec();
+                // In old files, the order of keys differs from the order of rows.
+                spans.sort_unstable_by_key(|(_, span)| span.first_row);
+                let mut ranges: Vec<RowRange> = Vec::new();
+                for (id, span) in spans {
+                    select_series_rows(footer, (span, id), time, &mut ranges);
+                }
+                data.read(file, footer, columns, (&ranges, time), ReadMode::Uncached)
+            }
+            MergeSource::Run { rows, .. } => {
+                let rows_in_time = |(_, span): &(SeriesId, SeriesSpan)| {
+                    let range = row_range(*span);
+                    let times = &rows.times[range.clone()];
+                    let from = times.partition_point(|row_time| *row_time < time.0);
+                    let to = times.partition_point(|row_time| *row_time <= time.1);
+                    range.start + from..range.start + to.max(from)
+                };
+                let ranges: Vec<_> = series.iter().map(rows_in_time).collect();
+                let mut result = rows.take_unsorted_ranges(&ranges);
+                result.series.clear();
+                for ((id, _), range) in series.iter().zip(&ranges) {
+                    result.series.extend(std::iter::repeat_n(*id, range.len()));
+                }
+                Ok(result)
+            }
+        }
+    }
+}
+
+/// The positions of rows in memory.
+fn row_range(span: SeriesSpan) -> Range<usize> {
+    span.first_row as usize..(span.first_row + span.rows) as usize
+}
+
+/// The tombstones that hide points of a batch, with the series that they match.
+struct BatchTombstones<'a> {
+    tombstones: Vec<(&'a DatabaseTombstone, SeriesSet)>,
+    columns: &'a [ColumnDef],
+}
+
+impl<'a> BatchTombstones<'a> {
+    fn new(spec: &SeriesMergeSpec<'a>, keys: &[Vec<u8>]) -> Self {
+        let resolved = spec.tombstones.iter().map(|tombstone| {
+            let matched = (0..)
+                .zip(keys)
+                .filter(|(_, key)| tombstone.filter().matches_key(key));
+            let matched: SeriesSet = matched.map(|(id, _)| id).collect();
+            (tombstone.as_ref(), matched)
+        });
+        Self {
+            tombstones: resolved
+                .filter(|(_, matched)| !matched.is_empty())
+                .collect(),
+            columns: spec.columns,
+        }
+    }
+}
+
+impl TombstoneFilter for BatchTombstones<'_> {
+    fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool {
+        let mut tombstones = self.tombstones.iter();
+        tombstones.any(|(tombstone, matched)| {
+            tombstone.fields().is_none()
+                && tombstone.hides_at(time, version)
+                && matched.contains(series)
+        })
+    }
+
+    fn hides_value(&self, column: ColumnId, series: SeriesId, time: i64, version: Version) -> bool {
+        let mut tombstones = self.tombstones.iter();
+        tombstones.any(|(tombstone, matched)| {
+            tombstone.hides_at(time, version)
+                && tombstone.has_field(&self.columns[column as usize].name)
+                && matched.contains(series)
+        })
+    }
+
+    fn may_hide(&self) -> bool {
+        !self.tombstones.is_empty()
+    }
+}

@@ -1,0 +1,362 @@
+//! A streaming merge writes the same rows into a file as one merge of all rows at once.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use arrow_array::{Array, ArrayRef, Float64Array, Int64Array, StringArray};
+use points::{FieldType, TagSet};
+use proptest::prelude::*;
+use test_support::random::SplitMixRng;
+
+use super::*;
+use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
+use crate::faults::NoFaults;
+use crate::files::LocalStore;
+use crate::parquet::read::ReadMode;
+use crate::parquet::writer::{FieldColumn, FileContents, FileSpec, tag_columns};
+use crate::rows::{Column, Versions};
+use crate::series::{SeriesIndex, encode_key};
+
+const HOSTS: usize = 9;
+
+fn host(index: usize) -> TagSet {
+    TagSet(vec![("host".into(), format!("h{index}"))])
+}
+
+fn columns() -> Vec<ColumnDef> {
+    let column = |name: &str, field_type, physical: &str| ColumnDef {
+        name: name.into(),
+        field_type,
+        physical: physical.into(),
+    };
+    vec![
+        column("v", FieldType::Float, "v"),
+        column("v", FieldType::Integer, "v::integer"),
+        column("s", FieldType::String, "s"),
+    ]
+}
+
+/// The rows of one write: some hosts at a few different times, and one host at very many.
+fn batch(version: u64, with_long_series: bool, rng: &mut SplitMixRng) -> Rows {
+    let (mut series, mut times) = (Vec::new(), Vec::new());
+    for id in 0..HOSTS as SeriesId {
+        if rng.below_u64(3) == 0 {
+            continue;
+        }
+        let is_long = with_long_series && id == 4;
+        let count = if is_long {
+            9_000 + rng.below_u64(9_000)
+        } else {
+            6
+        };
+        let mut time = rng.below_u64(if is_long { 12_000 } else { 30 }) as i64;
+        for _ in 0..count {
+            series.push(id);
+            times.push(time);
+            time += 1 + rng.below_u64(2) as i64;
+        }
+    }
+    let rows = times.len();
+    let random_values = |rng: &mut SplitMixRng, nulls| -> Vec<Option<i64>> {
+        let value =
+            |rng: &mut SplitMixRng| (rng.below_u64(10) >= nulls).then(|| rng.below_u64(5) as i64);
+        (0..rows).map(|_| value(rng)).collect()
+    };
+    let mut floats = random_values(rng, 3);
+    let (integers, texts) = (random_values(rng, 5), random_values(rng, 5));
+    for row in 0..rows {
+        // Every point has at least one value.
+        if integers[row].is_none() && texts[row].is_none() {
+            floats[row].get_or_insert(7);
+        }
+    }
+    let floats = floats.into_iter().map(|v| v.map(|v| v as f64));
+    let texts = texts.into_iter().map(|v| v.map(|v| format!("t{v}")));
+    let arrays: [ArrayRef; 3] = [
+        Arc::new(floats.collect::<Float64Array>()),
+        Arc::new(Int64Array::from(integers)),
+        Arc::new(texts.collect::<StringArray>()),
+    ];
+    let columns = (0..).zip(arrays).map(|(id, values)| Column {
+        id,
+        values,
+        value_versions: None,
+    });
+    Rows {
+        series,
+        times,
+        versions: Versions::Uniform(Version(version)),
+        columns: columns.collect(),
+    }
+}
+
+/// The merged rows of some writes, as left by a flush or a compaction.
+fn source(with_long_series: bool, rng: &mut SplitMixRng) -> Rows {
+    let batches: Vec<Rows> = (0..1 + rng.below_u64(3))
+        .map(|_| batch(1 + rng.below_u64(40), with_long_series, rng))
+        .collect();
+    let batches: Vec<&Rows> = batches.iter().collect();
+    merge(&batches, &MergeOptions::default())
+}
+
+/// The rows as they count if they were written without their versions.
+fn unversioned(mut rows: Rows) -> Rows {
+    rows.versions = Versions::Uniform(rows.version_bounds().1);
+    for column in &mut rows.columns {
+        column.value_versions = None;
+    }
+    rows
+}
+
+fn tombstone(rng: &mut SplitMixRng) -> Arc<DatabaseTombstone> {
+    let from = rng.below_u64(40) as i64;
+    let series = match rng.below_u64(2) {
+        0 => SeriesPredicate::All,
+        _ => SeriesPredicate::Equal("host".into(), format!("h{}", rng.below_u64(HOSTS as u64))),
+    };
+    let tombstone = Tombstone {
+        floor: Version::ZERO,
+        renamed: Default::default(),
+        version: Version(rng.below_u64(42)),
+        policy: None,
+        measurements: match rng.below_u64(3) {
+            0 => MeasurementScope::Fields("m".into(), vec!["v".into()]),
+            _ => MeasurementScope::All,
+        },
+        series,
+        min_time: from,
+        max_time: from + rng.below_u64(15) as i64,
+        seq: 1,
+        wal_position: 1,
+    };
+    Arc::new(DatabaseTombstone::new(tombstone).unwrap())
+}
+
+/// The same tombstones, by the series ids of this test.
+struct ModelTombstones<'a>(&'a [Arc<DatabaseTombstone>]);
+
+fn is_hidden(tombstone: &DatabaseTombstone, series: SeriesId, time: i64, version: Version) -> bool {
+    let matches_series = match &tombstone.tombstone.series {
+        SeriesPredicate::Equal(_, host) => *host == format!("h{series}"),
+        _ => true,
+    };
+    matches_series && tombstone.hides_at(time, version)
+}
+
+impl TombstoneFilter for ModelTombstones<'_> {
+    fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool {
+        let mut tombstones = self
+            .0
+            .iter()
+            .filter(|tombstone| tombstone.fields().is_none());
+        tombstones.any(|tombstone| is_hidden(tombstone, series, time, version))
+    }
+    fn hides_value(&self, column: ColumnId, series: SeriesId, time: i64, version: Version) -> bool {
+        let field = &columns()[column as usize].name;
+        let mut tombstones = self.0.iter().filter(|tombstone| tombstone.has_field(field));
+        tombstones.any(|tombstone| is_hidden(tombstone, series, time, version))
+    }
+    fn may_hide(&self) -> bool {
+        true
+    }
+}
+
+/// By series and time: the version of the row, and each value with its own version.
+type PointMap = BTreeMap<(SeriesId, i64), (Version, Vec<(ColumnId, String, Version)>)>;
+
+fn point_map(rows: &Rows) -> PointMap {
+    let mut points = PointMap::new();
+    for row in 0..rows.len() {
+        let values = rows.columns.iter();
+        let values = values.filter(|column| !column.values.is_null(row));
+        let values = values.map(|column| {
+            let version = rows.value_version(column, row);
+            (
+                column.id,
+                format!("{:?}", column.values.slice(row, 1)),
+                version,
+            )
+        });
+        let key = (rows.series[row], rows.times[row]);
+        let previous = points.insert(key, (rows.version(row), values.collect()));
+        assert!(previous.is_none(), "{key:?} occurs twice");
+    }
+    points
+}
+
+fn read_all(data: &DataFiles, file: &FileEntry, index: &SeriesIndex) -> Rows {
+    let footer = data.footer(file).unwrap();
+    let all_time = (i64::MIN, i64::MAX);
+    let ranges = crate::parquet::read::select_rows(&footer, all_time, index, None);
+    let projection: Vec<(ColumnId, String)> = (0..)
+        .zip(columns())
+        .filter(|(_, column)| file.columns.contains(column))
+        .map(|(id, column)| (id, column.physical))
+        .collect();
+    data.read(
+        file,
+        &footer,
+        &projection,
+        (&ranges, all_time),
+        ReadMode::Uncached,
+    )
+    .unwrap()
+}
+
+/// Merges files and a run into one file by a streaming merge, and returns its contents.
+fn merge_to_file(
+    merge_spec: SeriesMergeSpec<'_>,
+    path: &str,
+    group_rows: usize,
+    keep_versions: bool,
+) -> FileEntry {
+    let fields = (0..)
+        .zip(merge_spec.columns)
+        .map(|(id, column)| FieldColumn {
+            id,
+            definition: column.clone(),
+            value_versions: true,
+        });
+    let spec = FileSpec {
+        id: 99,
+        path: path.into(),
+        fields: fields.collect(),
+        tags: tag_columns(
+            ["host".to_string(), "rack".to_string()].into(),
+            merge_spec.columns,
+        ),
+        keep_versions,
+        group_rows,
+        // Small enough that some groups have to wait in a scratch file.
+        group_bytes: 8 * group_rows,
+        clean_seq: 0,
+        partition_ns: None,
+    };
+    let mut writer = merge_spec.data.writer(spec).unwrap();
+    let max_batch_rows = merge_spec.max_rows as usize
+        + (merge_spec.files.len() + merge_spec.runs.len()) * 2 * PAGE_ROWS;
+    let mut merger = SeriesMerger::new(merge_spec).unwrap();
+    while let Some(batch) = merger.next_batch().unwrap() {
+        assert!(
+            batch.rows.len() <= max_batch_rows,
+            "{} rows at once",
+            batch.rows.len()
+        );
+        assert!(batch.keys.is_sorted());
+        let series_key = |id: SeriesId| batch.keys[id as usize].clone();
+        writer.push(&batch.rows, &series_key).unwrap();
+    }
+    writer.finish().unwrap()
+}
+
+fn check(seed: u64, with_long_series: bool, files: usize, max_rows: u64, group_rows: usize) {
+    let mut rng = SplitMixRng::new(seed);
+    let directory = tempfile::tempdir().unwrap();
+    let store = LocalStore::open(Path::new(directory.path()), Arc::new(NoFaults)).unwrap();
+    let data = DataFiles::new(store, 1 << 20, 0);
+    let (purge, _purged) = crossbeam_channel::unbounded();
+    let mut index = SeriesIndex::default();
+    for host_index in 0..HOSTS {
+        index.insert(&encode_key(&host(host_index)));
+    }
+    let columns = columns();
+    let series_key = |id: SeriesId| index.key(id).to_vec();
+    let (mut handles, mut expected) = (Vec::new(), Vec::new());
+    for id in 0..files as u64 {
+        let rows = source(with_long_series, &mut rng);
+        let keep_versions = rng.below_u64(2) == 0;
+        if rows.is_empty() {
+            continue;
+        }
+        let contents = FileContents {
+            id,
+            path: format!("{id}.parquet"),
+            rows: &rows,
+            columns: &columns,
+            series_key: &series_key,
+            keep_versions,
+            clean_seq: 0,
+            partition_ns: None,
+        };
+        let entry = data.write(&contents).unwrap();
+        handles.push(Arc::new(FileHandle::new(entry, purge.clone())));
+        expected.push(if keep_versions {
+            rows
+        } else {
+            unversioned(rows)
+        });
+    }
+    let run = source(false, &mut rng);
+    let tombstones: Vec<_> = (0..rng.below_u64(4)).map(|_| tombstone(&mut rng)).collect();
+    let time = match rng.below_u64(3) {
+        0 => (10, 33),
+        1 => (10, i64::MAX),
+        _ => (i64::MIN, i64::MAX),
+    };
+    expected.push(run.clone());
+    let sources: Vec<&Rows> = expected.iter().collect();
+    let options = MergeOptions {
+        time,
+        tombstones: &ModelTombstones(&tombstones),
+        ..MergeOptions::default()
+    };
+    let expected = merge(&sources, &options);
+    let runs: [(&Rows, SeriesKeyFn<'_>); 1] = [(&run, &series_key)];
+    for keep_versions in [true, false] {
+        let spec = SeriesMergeSpec {
+            data: &data,
+            files: &handles,
+            runs: &runs,
+            filter: None,
+            columns: &columns,
+            tombstones: &tombstones,
+            time,
+            max_rows,
+            max_bytes: u64::MAX,
+        };
+        let path = format!("merged-{keep_versions}.parquet");
+        let file = merge_to_file(spec, &path, group_rows, keep_versions);
+        if expected.is_empty() {
+            assert_eq!(file.rows, 0);
+            continue;
+        }
+        assert_eq!(file.max_version, expected.version_bounds().1);
+        assert_eq!(file.series, expected.by_series().count() as u64);
+        assert_eq!(file.tag_keys, ["host"]);
+        let actual = read_all(&data, &file, &index);
+        let (actual, expected) = match keep_versions {
+            true => (point_map(&actual), point_map(&expected)),
+            false => (
+                point_map(&actual),
+                point_map(&unversioned(expected.clone())),
+            ),
+        };
+        let mismatch = actual
+            .iter()
+            .find(|(key, point)| expected.get(key) != Some(point));
+        assert_eq!(
+            mismatch, None,
+            "seed {seed}: differs from the reference merge"
+        );
+        assert_eq!(actual.len(), expected.len(), "seed {seed}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
+    #[test]
+    fn streaming_merge_matches_reference_merge(
+        seed in any::<u64>(), files in 0..6_usize,
+        max_rows in prop_oneof![Just(1_u64), 1..80_u64], group_rows in 1..60_usize,
+    ) {
+        check(seed, false, files, max_rows, group_rows);
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 6, ..ProptestConfig::default() })]
+    #[test]
+    fn long_series_is_merged_in_time_slices(seed in any::<u64>(), files in 1..4_usize) {
+        check(seed, true, files, 9_000, 20_000);
+    }
+}

@@ -1,0 +1,181 @@
+//! Queries of a table's properties from outside of the crate. Each method takes the table's lock itself and releases it
+//! on return.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use points::FieldType;
+
+use crate::catalog::database::shard_group;
+use crate::files::FileHandle;
+use crate::series::filter::SeriesFilter;
+use crate::series::tag_index::SeriesSet;
+use crate::series::{SeriesId, SeriesIndex};
+use crate::table::Table;
+
+/// The maximum number of shard groups that a file may cover without a gap; most files cover about a day.
+const MAX_GROUPS_PER_SPAN: usize = 10_000;
+
+impl Table {
+    /// Calls `f` with the series, which cannot change meanwhile. `f` must not call other methods of the table.
+    pub fn with_series<R>(&self, f: impl FnOnce(&SeriesIndex) -> R) -> R {
+        f(&self.read().series)
+    }
+
+    /// The number of series.
+    #[must_use]
+    pub fn series_count(&self) -> usize {
+        self.read().series.len()
+    }
+
+    /// The series that match a condition on tags.
+    #[must_use]
+    pub fn select(&self, filter: &SeriesFilter) -> SeriesSet {
+        self.read().series.select(filter)
+    }
+
+    /// All series.
+    #[must_use]
+    pub fn series(&self) -> SeriesSet {
+        self.read().series.live().clone()
+    }
+
+    /// The series with a given key.
+    #[must_use]
+    pub fn find_series(&self, key: &[u8]) -> Option<SeriesId> {
+        self.read().series.find(key)
+    }
+
+    /// The key of a series.
+    #[must_use]
+    pub fn series_key(&self, id: SeriesId) -> Vec<u8> {
+        self.read().series.key(id).to_vec()
+    }
+
+    /// The first series in the order of their keys, out of `series` or out of all.
+    #[must_use]
+    pub fn first_series(&self, series: Option<&SeriesSet>, limit: usize) -> Vec<SeriesId> {
+        let mut ids = Vec::new();
+        if limit == 0 {
+            return ids;
+        }
+        let inner = self.read();
+        let series = series.unwrap_or(inner.series.live());
+        inner.series.visit_sorted(series, &mut |id| {
+            ids.push(id);
+            ids.len() < limit
+        });
+        ids
+    }
+
+    /// The tag keys of all series, sorted.
+    #[must_use]
+    pub fn tag_keys(&self) -> Vec<String> {
+        let inner = self.read();
+        let keys = inner.series.tag_keys(None, |_| true);
+        keys.map(str::to_owned).collect()
+    }
+
+    /// The number of values of a tag.
+    #[must_use]
+    pub fn tag_value_count(&self, key: &str) -> usize {
+        self.read().series.value_count(key)
+    }
+
+    /// Calls `visit` for each value of a tag among some series, in order, until it returns false. The table is locked
+    /// meanwhile.
+    pub fn visit_tag_values(
+        &self,
+        key: &str,
+        series: Option<&SeriesSet>,
+        visit: &mut dyn FnMut(&str) -> bool,
+    ) {
+        self.read().series.visit_values(key, series, visit);
+    }
+
+    /// All fields, sorted. A field with several types has the one in which it is read.
+    #[must_use]
+    pub fn fields(&self) -> Vec<(String, FieldType)> {
+        self.read().resolved_fields()
+    }
+
+    /// All fields with all their types, sorted.
+    #[must_use]
+    pub fn field_types(&self) -> Vec<(String, FieldType)> {
+        let inner = self.read();
+        let columns = (0..).zip(&inner.columns);
+        let mut types: Vec<_> = columns
+            .filter(|(id, _)| !inner.dropped_columns.contains(id))
+            .map(|(_, column)| (column.name.clone(), inner.read_type(column)))
+            .collect();
+        types.sort();
+        types.dedup();
+        types
+    }
+
+    /// The types of fields other than those of [`Table::fields`].
+    #[must_use]
+    pub fn other_types(&self) -> Vec<(String, FieldType)> {
+        self.read().other_types()
+    }
+
+    /// The fields that may have a value in a range of time (both ends included), each with the type in which it is read
+    /// there; sorted.
+    #[must_use]
+    pub fn fields_in(&self, time: (i64, i64)) -> Vec<(String, FieldType)> {
+        let inner = self.read();
+        let mut fields: BTreeMap<String, FieldType> = BTreeMap::new();
+        for column in inner.columns_within(time) {
+            let read_type = inner.read_type(column);
+            let resolved = fields.entry(column.name.clone()).or_insert(read_type);
+            *resolved = (*resolved).min(read_type);
+        }
+        fields.into_iter().collect()
+    }
+
+    /// The starts of all shard groups of the given duration that may contain points, in nanoseconds.
+    #[must_use]
+    pub fn shard_groups(&self, duration: i64) -> BTreeSet<i64> {
+        let group_at = |time| shard_group(time, duration);
+        let mut starts = BTreeSet::new();
+        let inner = self.read();
+        for (from, to) in inner.files.iter().flat_map(|file| file.times()) {
+            let mut time = from;
+            for _ in 0..MAX_GROUPS_PER_SPAN {
+                let (start, end) = group_at(time);
+                starts.insert(start);
+                if end >= to {
+                    break;
+                }
+                time = end + 1;
+            }
+        }
+        for run in inner.memtable.runs().iter().chain(&inner.frozen) {
+            let (start, end) = group_at(run.min_time);
+            starts.insert(start);
+            if end < run.max_time {
+                let times = run.rows.times.iter();
+                starts.extend(times.map(|time| group_at(*time).0));
+            }
+        }
+        starts
+    }
+
+    /// The earliest time from `time` on at which there may be a point. It can lie within a file that spans a gap, but
+    /// never after the first point.
+    #[must_use]
+    pub fn next_time(&self, time: i64) -> Option<i64> {
+        let inner = self.read();
+        let in_files = inner.files.iter().flat_map(|file| file.times());
+        let runs = inner.memtable.runs().iter().chain(&inner.frozen);
+        let in_memory = runs.map(|run| (run.min_time, run.max_time));
+        let later = in_files.chain(in_memory).filter(|(_, to)| *to >= time);
+        later.map(|(from, _)| from.max(time)).min()
+    }
+
+    /// The files with points of this table.
+    #[must_use]
+    pub fn files(&self) -> Vec<Arc<FileHandle>> {
+        self.read().files.clone()
+    }
+}

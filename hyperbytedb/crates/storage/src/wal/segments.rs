@@ -1,0 +1,393 @@
+//! The WAL on disk: segments, each a column family of one RocksDB database.
+//!
+//! Entries are numbered. A segment is named after its first entry and ends where the next segment begins. Truncation
+//! drops whole segments, and RocksDB removes their files at once, whatever their level: it rewrites no entry that is
+//! still needed, and keeps no file of truncated ones. Every batch of entries lies in one segment, so that after a power
+//! loss it is either complete or missing.
+//!
+//! The default column family holds the WAL's own records. A WAL from before segments has its entries there.
+//!
+//! Truncated entries stay on disk until their segment is dropped. docs/sizing.md allows 128 MiB for them.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::entry::{WalEntry, decode_entry, decode_header};
+use crate::error::{Result, StorageError};
+use crate::faults::FaultInjector;
+use crate::kv::{DEFAULT_FAMILY, Kv, KvPurpose};
+
+/// The approximate size at which a segment ends, in bytes of entries. Truncated entries stay on disk until their whole
+/// segment is truncated, so this limits the space that they take.
+const SEGMENT_BYTES: u64 = 32 << 20;
+/// The maximum size at which the newest segment is kept even if all of it is truncated, in bytes of entries: a new
+/// segment costs two small files.
+const MAX_RETAINED_SEGMENT_BYTES: u64 = 1 << 20;
+/// The prefix of segment names.
+const SEGMENT_PREFIX: &str = "segment-";
+/// The key of the record of the last truncated entry. It sorts after the keys of entries.
+const TRUNCATED_KEY: &[u8] = b"\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFFtruncated";
+/// The key of the record of the WAL's identity.
+const IDENTITY_KEY: &[u8] = b"\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFFidentity";
+
+/// The key of the record of the catalog's transaction count.
+const CATALOG_KEY: &[u8] = b"\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFFcatalog";
+
+/// The write-ahead log.
+pub struct Wal {
+    kv: Kv,
+    segments: Mutex<Segments>,
+}
+
+/// The WAL's record of the catalog.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CatalogCheckpoint {
+    /// The id of the catalog.
+    pub db_id: u64,
+    /// The number of its transactions.
+    pub commits: u64,
+}
+
+impl CatalogCheckpoint {
+    fn to_bytes(self) -> [u8; 16] {
+        ((u128::from(self.db_id) << 64) | u128::from(self.commits)).to_be_bytes()
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let packed = u128::from_be_bytes(bytes.try_into().ok()?);
+        Some(Self {
+            db_id: (packed >> 64) as u64,
+            commits: packed as u64,
+        })
+    }
+}
+
+struct Segments {
+    /// The numbers of the segments' first entries, ascending.
+    starts: Vec<u64>,
+    /// The last segment accepts more entries.
+    open: bool,
+    /// The size of the entries in the open segment.
+    bytes: u64,
+    /// The last entry.
+    last: Option<u64>,
+    /// The default family still has entries.
+    legacy: bool,
+}
+
+fn key(sequence: u64) -> [u8; 8] {
+    sequence.to_be_bytes()
+}
+
+fn sequence(key: &[u8]) -> Option<u64> {
+    key.try_into().ok().map(u64::from_be_bytes)
+}
+
+/// The last entry of a column family.
+fn last_sequence(kv: &Kv, family: &str) -> Result<Option<u64>> {
+    let last = kv.last_key(family, &key(u64::MAX))?;
+    Ok(last.as_deref().and_then(sequence))
+}
+
+/// The name of the segment that begins with an entry. Names sort like their numbers.
+fn segment_name(first: u64) -> String {
+    format!("{SEGMENT_PREFIX}{first:020}")
+}
+
+impl Wal {
+    /// # Errors
+    /// When the directory cannot be used.
+    pub fn open(path: &Path, faults: Arc<dyn FaultInjector>) -> Result<Self> {
+        Self::from_kv(Kv::open(path, KvPurpose::Wal, faults)?)
+    }
+
+    /// Opens the WAL of an engine that may be running, for reading. `scratch` is a directory for temporary files.
+    ///
+    /// # Errors
+    /// When there is no WAL, or it cannot be read.
+    pub fn open_read_only(path: &Path, scratch: &Path) -> Result<Self> {
+        Self::from_kv(Kv::open_secondary(path, scratch, KvPurpose::Wal)?)
+    }
+
+    fn from_kv(kv: Kv) -> Result<Self> {
+        let parse_start = |name: &String| name.strip_prefix(SEGMENT_PREFIX)?.parse::<u64>().ok();
+        let mut starts: Vec<u64> = kv.families().iter().filter_map(parse_start).collect();
+        starts.sort_unstable();
+        let in_default = last_sequence(&kv, DEFAULT_FAMILY)?;
+        let mut last = in_default;
+        for start in &starts {
+            last = last.max(last_sequence(&kv, &segment_name(*start))?);
+        }
+        let segments = Mutex::new(Segments {
+            starts,
+            open: false,
+            bytes: 0,
+            last,
+            legacy: in_default.is_some(),
+        });
+        Ok(Self { kv, segments })
+    }
+
+    /// The highest sequence number that was appended, as far as the WAL still has it.
+    #[must_use]
+    pub fn last(&self) -> Option<u64> {
+        self.segments.lock().last
+    }
+
+    /// Appends entries with consecutive sequence numbers, all or none; with `sync` they are durable afterwards.
+    ///
+    /// # Errors
+    /// When the entries cannot be written; none of them counts then.
+    pub fn append<'a>(
+        &self,
+        first: u64,
+        entries: impl Iterator<Item = &'a [u8]>,
+        sync: bool,
+    ) -> Result<()> {
+        let mut segments = self.segments.lock();
+        let segment = self.open_segment(&mut segments, first)?;
+        let (mut bytes, mut next) = (0, first);
+        let numbered = entries.map(|entry| {
+            let key = key(next);
+            bytes += entry.len() as u64;
+            next += 1;
+            (key, entry)
+        });
+        let result = self.kv.write_into(&segment, numbered, sync);
+        segments.bytes += bytes;
+        if result.is_ok() {
+            segments.last = Some(next - 1);
+        }
+        result
+    }
+
+    /// The segment for entries from `first` on. Creates one if there is none or the last one is full.
+    fn open_segment(&self, segments: &mut Segments, first: u64) -> Result<String> {
+        let current = segments.starts.last().copied();
+        if let Some(current) = current.filter(|_| segments.open) {
+            if segments.bytes < SEGMENT_BYTES {
+                return Ok(segment_name(current));
+            }
+            // This flushes the rest of the segment, so that RocksDB can remove its own log.
+            self.kv.flush_family(&segment_name(current))?;
+        }
+        // A segment with this number already exists if nothing could be appended to it.
+        if current != Some(first) {
+            self.kv.create_family(&segment_name(first))?;
+            segments.starts.push(first);
+        }
+        segments.open = true;
+        segments.bytes = 0;
+        Ok(segment_name(first))
+    }
+
+    /// # Errors
+    /// When the sync fails.
+    pub fn sync(&self) -> Result<()> {
+        self.kv.sync()
+    }
+
+    /// The id of this WAL; positions of another WAL have no meaning here. `None` if it never had one.
+    ///
+    /// # Errors
+    /// When the record cannot be read.
+    pub fn id(&self) -> Result<Option<u64>> {
+        let record = self.kv.get(IDENTITY_KEY)?;
+        Ok(record.and_then(|id| Some(u64::from_be_bytes(*id.first_chunk()?))))
+    }
+
+    /// Gives the WAL an id, durably.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub fn set_id(&self, id: u64) -> Result<()> {
+        let record = (IDENTITY_KEY, id.to_be_bytes());
+        let records = std::iter::once((record.0, record.1.as_slice()));
+        self.kv.write_into(DEFAULT_FAMILY, records, true)
+    }
+
+    /// The transaction count that the catalog last recorded, with the id of that catalog.
+    ///
+    /// # Errors
+    /// When the record cannot be read.
+    pub fn catalog_checkpoint(&self) -> Result<Option<CatalogCheckpoint>> {
+        let record = self.kv.get(CATALOG_KEY)?;
+        Ok(record.as_deref().and_then(CatalogCheckpoint::from_bytes))
+    }
+
+    /// Records the transaction count of the catalog. It becomes durable with the next synced entry.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub fn set_catalog_checkpoint(&self, checkpoint: CatalogCheckpoint) -> Result<()> {
+        let record = checkpoint.to_bytes();
+        let records = std::iter::once((CATALOG_KEY, record.as_slice()));
+        self.kv.write_into(DEFAULT_FAMILY, records, false)
+    }
+
+    /// Calls `visit` for each entry from `from` on.
+    ///
+    /// # Errors
+    /// When an entry is corrupt, or when `visit` fails.
+    pub fn replay(
+        &self,
+        from: u64,
+        mut visit: impl FnMut(u64, WalEntry) -> Result<()>,
+    ) -> Result<()> {
+        self.scan(from, |sequence, bytes| {
+            let entry = decode_entry(bytes)
+                .map_err(|message| StorageError::CorruptWalEntry { sequence, message })?;
+            visit(sequence, entry)?;
+            Ok(true)
+        })
+    }
+
+    /// Calls `visit` with the bytes of each entry from `from` on, until it returns false.
+    ///
+    /// # Errors
+    /// When the WAL cannot be read, or when `visit` fails.
+    pub fn scan(&self, from: u64, mut visit: impl FnMut(u64, &[u8]) -> Result<bool>) -> Result<()> {
+        let (segments, legacy) = {
+            let segments = self.segments.lock();
+            // The segment that contains `from`, and all later ones.
+            let after = segments.starts.partition_point(|first| *first <= from);
+            let needed = segments.starts[after.saturating_sub(1)..].to_vec();
+            (needed, segments.legacy)
+        };
+        let legacy_family = legacy.then(|| DEFAULT_FAMILY.to_string());
+        for family in legacy_family
+            .into_iter()
+            .chain(segments.into_iter().map(segment_name))
+        {
+            let mut should_continue = true;
+            self.kv.scan(&family, &key(from), |key, value| {
+                let Some(sequence) = sequence(key) else {
+                    return Ok(false);
+                };
+                should_continue = visit(sequence, value)?;
+                Ok(should_continue)
+            })?;
+            if !should_continue {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The first entry that the WAL may still have, or the next one to be appended if it has none.
+    ///
+    /// # Errors
+    /// When the WAL cannot be read.
+    pub fn first_retained(&self) -> Result<Option<u64>> {
+        let mut first = None;
+        self.scan(0, |sequence, _| {
+            first = Some(sequence);
+            Ok(false)
+        })?;
+        Ok(first)
+    }
+
+    /// The entry up to which the WAL must be truncated to take no more than about `max_bytes` bytes on disk, and to
+    /// hold nothing from before `since_millis` (milliseconds since 1970). Counts whole segments, and never the newest
+    /// one. 0 if the WAL is within both limits.
+    ///
+    /// # Errors
+    /// When the WAL cannot be read.
+    pub fn truncation_point(&self, max_bytes: u64, since_millis: u64) -> Result<u64> {
+        let segments = self.segments.lock().starts.clone();
+        let mut bytes = 0;
+        let mut through = 0;
+        // Goes from the newest segment, which always stays, to the oldest. The first one that exceeds a limit is
+        // truncated with all below it.
+        for (index, first) in segments.iter().enumerate().rev() {
+            bytes += self.kv.family_bytes(&segment_name(*first))?;
+            if index + 1 == segments.len() {
+                continue;
+            }
+            let next = segments[index + 1];
+            if bytes > max_bytes || self.entry_time_millis(next)? < since_millis {
+                through = next - 1;
+                break;
+            }
+        }
+        Ok(through)
+    }
+
+    /// The creation time of an entry, in milliseconds since 1970; the latest possible time if there is no such entry.
+    fn entry_time_millis(&self, sequence: u64) -> Result<u64> {
+        let mut millis = u64::MAX;
+        self.scan(sequence, |_, bytes| {
+            millis = decode_header(bytes).map_or(u64::MAX, |header| header.stamp.version.millis());
+            Ok(false)
+        })?;
+        Ok(millis)
+    }
+
+    /// Removes the entries up to and including `through` from disk, except those that share a segment with later
+    /// entries.
+    ///
+    /// # Errors
+    /// When the entries cannot be removed; the next truncation removes the remaining ones.
+    pub fn truncate(&self, through: u64) -> Result<()> {
+        let (truncated, legacy) = {
+            let mut segments = self.segments.lock();
+            let truncated = segments.take_truncated(through);
+            (truncated, std::mem::take(&mut segments.legacy))
+        };
+        if truncated.is_empty() && !legacy {
+            return Ok(());
+        }
+        let dropped = truncated
+            .iter()
+            .try_for_each(|first| self.kv.drop_family(&segment_name(*first)));
+        let result = dropped.and_then(|()| self.record_truncation(through, legacy));
+        if result.is_err() {
+            let mut segments = self.segments.lock();
+            segments.legacy |= legacy;
+            segments.restore(truncated);
+        }
+        result
+    }
+
+    /// Records how far the WAL is truncated. The record itself hardly matters, but flushing it makes RocksDB start a
+    /// new file of its own log and remove the old ones that only dropped segments needed.
+    fn record_truncation(&self, through: u64, legacy: bool) -> Result<()> {
+        let end = key(through.saturating_add(1));
+        let entries = legacy.then_some((key(0), end));
+        self.kv.replace(TRUNCATED_KEY, &key(through), entries)?;
+        if legacy {
+            self.segments.lock().legacy = last_sequence(&self.kv, DEFAULT_FAMILY)?.is_some();
+        }
+        Ok(())
+    }
+}
+
+impl Segments {
+    /// Removes and returns the segments whose entries are all truncated.
+    fn take_truncated(&mut self, through: u64) -> Vec<u64> {
+        // Each segment ends where the next one begins.
+        let ends = self.starts.iter().skip(1);
+        let mut count = ends.take_while(|next| **next <= through + 1).count();
+        // An empty segment has the name that the next entry will use, possibly while the segment is being dropped.
+        let has_entries = self.last >= self.starts.last().copied();
+        let newest_is_done = has_entries
+            && self.last.is_none_or(|last| last <= through)
+            && (!self.open || self.bytes > MAX_RETAINED_SEGMENT_BYTES);
+        if newest_is_done && count + 1 == self.starts.len() {
+            count += 1;
+            self.open = false;
+        }
+        self.starts.drain(..count).collect()
+    }
+
+    /// Restores segments that could not be removed.
+    fn restore(&mut self, segments: Vec<u64>) {
+        self.starts.extend(segments);
+        self.starts.sort_unstable();
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,49 @@
+//! Back-pressure: writes wait for memory while flushes free it.
+
+use std::sync::atomic::Ordering;
+
+use crate::error::{Result, StorageError};
+use crate::state::EngineState;
+
+/// Waits until the memtables and the disks can take another write.
+///
+/// # Errors
+/// When a disk is nearly full, or the memtables are still full after `write_timeout`.
+pub(crate) async fn wait_for_capacity(state: &EngineState) -> Result<()> {
+    if let Some(full) = state.disks.full_disk() {
+        return Err(full.into());
+    }
+    if wait_for_memory(state).await {
+        return Ok(());
+    }
+    crate::metrics::write_rejected();
+    // The disk may have filled up since it was measured. Then it is the cause, and the flush cannot catch up.
+    Err(match state.disks.check_now() {
+        Some(full) => full.into(),
+        None => StorageError::WriteBufferFull {
+            bytes: state.flush.unflushed_bytes.load(Ordering::Relaxed),
+            limit: state.config.cache_bytes_max,
+        },
+    })
+}
+
+/// Waits until flushes have freed memory, at most for `write_timeout`. Returns true if enough is free.
+async fn wait_for_memory(state: &EngineState) -> bool {
+    let started = state.monotonic.now();
+    loop {
+        let flushed = state.flush.done.notified();
+        let bytes = state.flush.unflushed_bytes.load(Ordering::Relaxed);
+        if bytes < state.config.cache_bytes_max {
+            return true;
+        }
+        state.request_flush();
+        let remaining = state
+            .config
+            .write_timeout
+            .saturating_sub(state.elapsed_since(started));
+        if remaining.is_zero() || tokio::time::timeout(remaining, flushed).await.is_err() {
+            return state.flush.unflushed_bytes.load(Ordering::Relaxed)
+                < state.config.cache_bytes_max;
+        }
+    }
+}

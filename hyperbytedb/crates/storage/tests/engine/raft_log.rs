@@ -1,0 +1,416 @@
+//! Applies changes in the order of the Raft log. Each is applied exactly once, whatever stops the node, and the
+//! catalog changes together with its Raft index.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicI64;
+
+use storage::{
+    BackfillRange, BackfillStep, ContinuousQuery, Engine, EngineConfig, Environment, FileLayout,
+    MeasurementScope, PolicyChange, Privilege, RaftEntry, RaftEntryContent, ReplicationConfig,
+    Result, SchemaChange, SeriesPredicate, Subscription, Version,
+};
+
+use crate::common::{batch, float, manual_clock, visible_values, write};
+use crate::crash::StopAfter;
+
+fn open(directory: &Path, effects: i64) -> Result<Engine> {
+    let config = EngineConfig {
+        replication: Some(ReplicationConfig::default()),
+        layout: FileLayout {
+            keep_versions: true,
+            ..FileLayout::default()
+        },
+        ..EngineConfig::in_directory(directory)
+    };
+    let environment = Environment {
+        clock: manual_clock(1_700_000_000_000_000_000),
+        faults: Arc::new(StopAfter(AtomicI64::new(effects))),
+        ..Environment::default()
+    };
+    Engine::open_with(config, environment)
+}
+
+fn name(name: &str) -> String {
+    name.to_string()
+}
+
+fn changes() -> Vec<SchemaChange> {
+    let mut changes = creation_changes();
+    changes.extend(removal_changes());
+    changes
+}
+
+fn delete(series: SeriesPredicate) -> SchemaChange {
+    SchemaChange::Delete {
+        database: name("db"),
+        policy: None,
+        measurements: MeasurementScope::Match("^m".into()),
+        series,
+        min_time: 0,
+        max_time: 5,
+    }
+}
+
+fn creation_changes() -> Vec<SchemaChange> {
+    let policy = PolicyChange {
+        duration_ns: Some(7_200_000_000_000),
+        ..PolicyChange::default()
+    };
+    vec![
+        SchemaChange::CreateDatabase {
+            name: name("db"),
+            policy: None,
+        },
+        SchemaChange::CreatePolicy {
+            database: name("db"),
+            name: name("two"),
+            policy: policy.clone(),
+        },
+        SchemaChange::AlterPolicy {
+            database: name("db"),
+            name: name("two"),
+            policy: PolicyChange {
+                replication: Some(3),
+                ..policy
+            },
+        },
+        SchemaChange::CreateUser {
+            name: name("u"),
+            hash: name("h"),
+            admin: false,
+        },
+        SchemaChange::SetPassword {
+            name: name("u"),
+            hash: name("h2"),
+            expected_hash: None,
+        },
+        SchemaChange::Grant {
+            user: name("u"),
+            database: Some(name("db")),
+            privilege: Privilege::All,
+        },
+        SchemaChange::Revoke {
+            user: name("u"),
+            database: Some(name("db")),
+            privilege: Privilege::Read,
+        },
+        SchemaChange::CreateContinuousQuery {
+            database: name("db"),
+            query: ContinuousQuery {
+                name: name("q"),
+                text: name("text"),
+                owner: None,
+                created: Version::ZERO,
+            },
+        },
+        SchemaChange::Backfill {
+            database: name("db"),
+            query: name("q"),
+            step: BackfillStep::Start {
+                range: BackfillRange {
+                    from_ns: None,
+                    to_ns: 7,
+                },
+                if_never_run: true,
+            },
+        },
+        SchemaChange::CreateSubscription {
+            database: name("db"),
+            subscription: Subscription {
+                name: name("s"),
+                policy: name("two"),
+                mode: name("ALL"),
+                destinations: vec![name("http://x")],
+            },
+        },
+    ]
+}
+
+fn removal_changes() -> Vec<SchemaChange> {
+    vec![
+        delete(SeriesPredicate::All),
+        // Rejected, but counted as applied.
+        SchemaChange::CreateUser {
+            name: name("u"),
+            hash: name("other"),
+            admin: true,
+        },
+        SchemaChange::DropMeasurement {
+            database: name("db"),
+            name: name("m"),
+        },
+        SchemaChange::DropContinuousQuery {
+            database: name("db"),
+            name: name("q"),
+        },
+        SchemaChange::DropSubscription {
+            database: name("db"),
+            policy: name("two"),
+            name: name("s"),
+        },
+        delete(SeriesPredicate::Equal("host".into(), "a".into())),
+        SchemaChange::DropPolicy {
+            database: name("db"),
+            name: name("two"),
+        },
+        SchemaChange::DropUser { name: name("u") },
+        SchemaChange::DropDatabase { name: name("db") },
+        SchemaChange::CreateDatabase {
+            name: name("db"),
+            policy: None,
+        },
+    ]
+}
+
+fn entries() -> Vec<RaftEntry> {
+    let entry = |(index, content)| RaftEntry {
+        pins: Vec::new(),
+        index,
+        term: 1,
+        leader: 7,
+        request_id: format!("request {index}"),
+        version: Version(1_700_000_000_000 << 22),
+        content,
+    };
+    let first = [
+        RaftEntryContent::Blank,
+        RaftEntryContent::ClusterId {
+            id: "one".into(),
+            replaces: None,
+        },
+        RaftEntryContent::Membership("1, 2, 3".into()),
+    ];
+    let changes = changes().into_iter().map(RaftEntryContent::Change);
+    (1..)
+        .zip(first.into_iter().chain(changes))
+        .map(entry)
+        .collect()
+}
+
+/// The part of the schema that the Raft log determines.
+fn schema(engine: &Engine) -> String {
+    engine.with_schema(|schema| {
+        let tombstones = schema.tombstones("db").iter();
+        let tombstones: Vec<_> = tombstones
+            .map(|entry| {
+                let mut tombstone = entry.tombstone.clone();
+                // These numbers belong to this node alone.
+                (tombstone.seq, tombstone.wal_position) = (0, 0);
+                tombstone
+            })
+            .collect();
+        format!("{:?} {:?} {tombstones:?}", schema.databases, schema.users)
+    })
+}
+
+#[test]
+fn same_entries_give_same_schema_and_apply_once() {
+    let (directory, other_directory) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let engine = open(directory.path(), i64::MAX).unwrap();
+    let other = open(other_directory.path(), i64::MAX).unwrap();
+    let mut rejected_count = 0;
+    for entry in entries() {
+        let outcome = engine.apply(&entry).unwrap();
+        rejected_count += usize::from(outcome.is_some());
+        assert_eq!(engine.applied().index, entry.index);
+        let expected_schema = schema(&engine);
+        // Repeats the request, at its own position and at another one.
+        assert_eq!(engine.apply(&entry).unwrap(), outcome);
+        assert_eq!(schema(&engine), expected_schema);
+        other.apply(&entry).unwrap();
+        assert_eq!(schema(&other), expected_schema);
+    }
+    assert_eq!(rejected_count, 1);
+    let duplicate = RaftEntry {
+        pins: Vec::new(),
+        index: entries().len() as u64 + 1,
+        ..entries().swap_remove(14)
+    };
+    assert!(
+        engine.apply(&duplicate).unwrap().is_some(),
+        "the user exists, as before"
+    );
+    assert_eq!(engine.applied().index, duplicate.index);
+    assert!(engine.with_schema(|schema| schema.users.is_empty()));
+    let applied = engine.applied();
+    assert_eq!(applied.cluster_id.as_deref(), Some("one"));
+    assert_eq!(applied.membership.as_deref(), Some("1, 2, 3"));
+    drop(engine);
+    assert_eq!(open(directory.path(), i64::MAX).unwrap().applied(), applied);
+}
+
+/// Clients create their database at each start, and nodes only compare their data if they have the same schema index.
+#[test]
+fn no_op_statement_keeps_schema_index() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), i64::MAX).unwrap();
+    let create = |index| RaftEntry {
+        pins: Vec::new(),
+        index,
+        term: 1,
+        leader: 7,
+        request_id: format!("request {index}"),
+        version: Version::ZERO,
+        content: RaftEntryContent::Change(SchemaChange::CreateDatabase {
+            name: name("db"),
+            policy: None,
+        }),
+    };
+    for index in 1..=3 {
+        assert_eq!(engine.apply(&create(index)).unwrap(), None);
+        let applied = engine.applied();
+        assert_eq!((applied.index, applied.schema_index), (index, 1));
+    }
+    // Its progress would interrupt comparisons again and again.
+    let entries = entries();
+    let is_backfill = |entry: &&RaftEntry| {
+        matches!(
+            entry.content,
+            RaftEntryContent::Change(SchemaChange::Backfill { .. })
+        )
+    };
+    let position = entries
+        .iter()
+        .position(|entry| is_backfill(&entry))
+        .unwrap();
+    for entry in &entries[3..=position] {
+        engine.apply(entry).unwrap();
+    }
+    let applied = engine.applied();
+    assert_eq!(applied.schema_index + 1, applied.index);
+    let has_one_backfill = |schema: &storage::Schema| schema.databases["db"].backfills.len() == 1;
+    assert!(engine.with_schema(has_one_backfill));
+}
+
+#[test]
+fn crash_at_any_effect_applies_entry_atomically() {
+    let entries = entries();
+    let mut expected = Vec::new();
+    {
+        let directory = tempfile::tempdir().unwrap();
+        let engine = open(directory.path(), i64::MAX).unwrap();
+        expected.push(schema(&engine));
+        for entry in &entries {
+            engine.apply(entry).unwrap();
+            expected.push(schema(&engine));
+        }
+    }
+    for effects in 0.. {
+        let directory = tempfile::tempdir().unwrap();
+        let mut failed = true;
+        if let Ok(engine) = open(directory.path(), effects) {
+            failed = entries.iter().any(|entry| engine.apply(entry).is_err());
+        }
+        let engine = open(directory.path(), i64::MAX).unwrap();
+        let index = engine.applied().index;
+        assert_eq!(
+            schema(&engine),
+            expected[index as usize],
+            "after {effects} effects"
+        );
+        for entry in &entries {
+            engine.apply(entry).unwrap();
+        }
+        assert_eq!(&schema(&engine), expected.last().unwrap());
+        if !failed {
+            assert!(effects as usize > entries.len());
+            return;
+        }
+    }
+}
+
+#[test]
+fn writes_record_current_schema_index() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), i64::MAX).unwrap();
+    for entry in &entries()[..6] {
+        engine.apply(entry).unwrap();
+    }
+    write(&engine, batch("m", &[("a", 1, &[("v", float(1.0))])]));
+    let local = engine.local_entries(0, 1000).unwrap();
+    let index = u64::from_le_bytes(local.entries[0].1[43..51].try_into().unwrap());
+    assert_eq!(index, 6);
+    // A later delete in the Raft log hides earlier writes.
+    for entry in &entries()[6..14] {
+        engine.apply(entry).unwrap();
+    }
+    assert_eq!(visible_values(&engine, "m").len(), 0);
+}
+
+#[test]
+fn installed_snapshot_reproduces_schema_exactly() {
+    let entries = entries();
+    for (behind, ahead) in [(0, 14), (3, 14), (8, 17), (14, 23), (17, 23)] {
+        let (directory, other_directory) =
+            (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let engine = open(directory.path(), i64::MAX).unwrap();
+        let mut other = open(other_directory.path(), i64::MAX).unwrap();
+        entries[..ahead]
+            .iter()
+            .for_each(|entry| drop(engine.apply(entry).unwrap()));
+        entries[..behind]
+            .iter()
+            .for_each(|entry| drop(other.apply(entry).unwrap()));
+        if other.with_schema(|schema| schema.database("db").is_ok()) {
+            write(&other, batch("m", &[("a", 1, &[("v", float(1.0))])]));
+            write(&other, batch("n", &[("a", 9, &[("v", float(1.0))])]));
+        }
+        let bytes = serde_json::to_vec(&engine.schema_snapshot()).unwrap();
+        let snapshot: storage::SchemaSnapshot = serde_json::from_slice(&bytes).unwrap();
+        other.install_schema(&snapshot).unwrap();
+        for _restart in 0..2 {
+            let other_bytes = serde_json::to_vec(&other.schema_snapshot()).unwrap();
+            assert_eq!(other_bytes, bytes, "from {behind} to {ahead}");
+            drop(other);
+            other = open(other_directory.path(), i64::MAX).unwrap();
+        }
+        if (behind, ahead) == (8, 17) {
+            assert_eq!(
+                visible_values(&other, "m").len(),
+                0,
+                "deleted by what it had missed"
+            );
+            assert_eq!(visible_values(&other, "n").len(), 1);
+        }
+        if (behind, ahead) == (14, 23) {
+            assert_eq!(
+                visible_values(&other, "n").len(),
+                0,
+                "written to the dropped database"
+            );
+        }
+        for entry in &entries[ahead..] {
+            engine.apply(entry).unwrap();
+            other.apply(entry).unwrap();
+        }
+        assert_eq!(schema(&other), schema(&engine));
+    }
+}
+
+/// Entries of other nodes wait for a Raft index, and are left out if their database does not exist there.
+#[test]
+fn applied_index_is_published_after_change_is_visible() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), i64::MAX).unwrap();
+    let applied_index = engine.watch_applied();
+    std::thread::scope(|scope| {
+        engine.with_schema(|_schema| {
+            scope.spawn(|| {
+                entries()[..4]
+                    .iter()
+                    .for_each(|entry| drop(engine.apply(entry)))
+            });
+            // The catalog contains the change, but the schema cannot change while this thread reads it.
+            while engine.applied().index < 4 {
+                std::thread::yield_now();
+            }
+            let deadline = std::time::Instant::now() + std::time::Duration::from_millis(100);
+            while std::time::Instant::now() < deadline {
+                assert!(*applied_index.borrow() < 4, "its database is not there yet");
+            }
+        });
+    });
+    assert_eq!(*applied_index.borrow(), 4);
+    assert!(engine.with_schema(|schema| schema.database("db").is_ok()));
+}

@@ -1,0 +1,96 @@
+//! Founds a cluster with the schema of one node: a node that ran alone before, or the last remaining member.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use openraft::{CommittedLeaderId, EntryPayload, LogId, Membership, Vote};
+use prost::Message;
+use proto::v1::change::Kind;
+use proto::v1::log_entry::Payload;
+use proto::v1::{ApplyRequest, Blank, Change, LogEntry, RaftPosition, SetClusterId};
+
+use crate::node::Node;
+use crate::raft::identity::RaftIdentity;
+use crate::raft::log_store::LogStore;
+use crate::raft::types::{Entry, Proposal, RaftNode, to_log_id, to_position};
+use crate::schema::propose::new_request_id;
+
+/// Makes this node the only member of a new cluster with the schema of its database. The Raft log begins after that
+/// schema, so other nodes receive it as a snapshot when they join. Log indexes continue, so none is used twice.
+///
+/// Raft refuses to initialize a member whose state machine is not empty. Therefore this function writes the log that
+/// such a member would have.
+///
+/// # Errors
+/// When the database does not respond, or Raft's directory cannot be written.
+pub async fn bootstrap(
+    node: &Arc<Node>,
+    directory: &Path,
+    raft_log: &LogStore,
+) -> Result<RaftIdentity, String> {
+    let raft_id = node.random.next().max(1);
+    let state = node.database.state().await;
+    let state = state.map_err(|error| error.to_string())?;
+    let applied = match state.applied.as_ref().and_then(to_log_id) {
+        Some(applied) => applied,
+        None => apply_first_entry(node, raft_id).await?,
+    };
+    let vote = raft_log.vote()?.unwrap_or_default();
+    let term = applied.leader_id.term.max(vote.leader_id.term) + 1;
+    // The identity is discarded first: with an identity but without the log, this node would have forgotten its votes.
+    RaftIdentity::discard(directory).map_err(|error| error.to_string())?;
+    let member = RaftNode {
+        addr: node.address().to_string(),
+    };
+    let membership = Membership::new(vec![[raft_id].into()], BTreeMap::from([(raft_id, member)]));
+    let cluster_id = [node.random.next(), node.random.next()].map(u64::to_be_bytes);
+    let set_cluster_id = Change {
+        pins: Vec::new(),
+        kind: Some(Kind::SetClusterId(SetClusterId {
+            cluster_id: cluster_id.concat().into(),
+            replaces: state.cluster_id,
+        })),
+    };
+    // The cluster id comes before the membership. A node that knows the members then also refuses those of the old
+    // cluster.
+    let payloads = [
+        EntryPayload::Normal(Proposal {
+            request_id: new_request_id(node),
+            version: 0,
+            change: set_cluster_id.encode_to_vec(),
+        }),
+        EntryPayload::Membership(membership),
+    ];
+    let leader = CommittedLeaderId::new(term, raft_id);
+    let entries = (applied.index + 1..)
+        .zip(payloads)
+        .map(|(index, payload)| Entry {
+            log_id: LogId::new(leader, index),
+            payload,
+        });
+    let entries: Vec<Entry> = entries.collect();
+    raft_log.reset_after(applied, &Vote::new(term, raft_id), &entries)?;
+    let identity = RaftIdentity::new(raft_id, "");
+    identity
+        .save(directory)
+        .map_err(|error| format!("{}: {error}", directory.display()))?;
+    Ok(identity)
+}
+
+/// Applies an empty first entry, after which the Raft log can begin.
+async fn apply_first_entry(node: &Node, raft_id: u64) -> Result<LogId<u64>, String> {
+    let first = LogId::new(CommittedLeaderId::new(1, raft_id), 0);
+    let position: RaftPosition = to_position(&first);
+    let entry = LogEntry {
+        at: Some(position),
+        payload: Some(Payload::Blank(Blank {})),
+        ..LogEntry::default()
+    };
+    let request = ApplyRequest {
+        entries: vec![entry],
+    };
+    let applied = node.database.apply(request).await;
+    applied.map_err(|error| error.to_string())?;
+    Ok(first)
+}

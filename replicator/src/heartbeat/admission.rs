@@ -1,0 +1,95 @@
+//! Decides whether to accept a node that introduces itself.
+
+use proto::v1::{Introduction, Sender};
+use proto::{ClusterError, ErrorCode, PROTOCOL_VERSIONS};
+
+use crate::node::Node;
+
+/// Checks whether this node may communicate with a node that introduces itself.
+///
+/// # Errors
+/// The reason to reject the node.
+pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> {
+    let reject = |code, message: String| Err(ClusterError::new(code, message));
+    let Some(sender) = &peer.sender else {
+        return reject(ErrorCode::Malformed, "the heartbeat has no sender".into());
+    };
+    let local = node.sender();
+    let address = &sender.cluster_addr;
+    let protocol = peer.protocol.unwrap_or_default();
+    if protocol.max < PROTOCOL_VERSIONS.0 || protocol.min > PROTOCOL_VERSIONS.1 {
+        let message = format!(
+            "{address} supports protocol versions {} to {}, this node {} to {}: upgrade the older one",
+            protocol.min, protocol.max, PROTOCOL_VERSIONS.0, PROTOCOL_VERSIONS.1
+        );
+        return reject(ErrorCode::Protocol, message);
+    }
+    if sender.node_id == local.node_id {
+        let message = format!(
+            "{address} and {} both have cluster.node_id {}: give one of them a different id",
+            local.cluster_addr, local.node_id
+        );
+        return reject(ErrorCode::SameNodeId, message);
+    }
+    if sender.db_id != 0 && sender.db_id == local.db_id {
+        let message = format!(
+            "{address} and {} have the same catalog id {:016x}: one data directory is a copy of the other; \
+             empty the copy, and the cluster will restore its data",
+            local.cluster_addr, local.db_id
+        );
+        return reject(ErrorCode::SameNodeId, message);
+    }
+    check_duplicate_ids(node, sender)?;
+    let both_formed = !sender.cluster_id.is_empty() && !local.cluster_id.is_empty();
+    if both_formed && sender.cluster_id != local.cluster_id {
+        let message = format!(
+            "{address} belongs to another cluster, not to the cluster of {}",
+            local.cluster_addr
+        );
+        return reject(ErrorCode::OtherCluster, message);
+    }
+    let state = node.database_status.state.borrow();
+    let member_list = state.as_ref().and_then(|state| state.member_list.as_ref());
+    let is_removed = member_list.is_some_and(|member_list| {
+        member_list.removed.iter().any(|removed| {
+            let is_same_disk = removed.db_id != 0 && removed.db_id == sender.db_id
+                || removed.raft_id != 0 && removed.raft_id == sender.raft_id;
+            removed.cluster_addr == *address || is_same_disk
+        })
+    });
+    if is_removed {
+        let message =
+            format!("{address} was removed from the cluster: add it again with an empty disk");
+        return reject(ErrorCode::Removed, message);
+    }
+    Ok(())
+}
+
+/// Rejects a node that has the id or the catalog of a node at another address. The node that came first is trusted as
+/// long as it sends heartbeats.
+fn check_duplicate_ids(node: &Node, sender: &Sender) -> Result<(), ClusterError> {
+    let heartbeats = node
+        .directory
+        .heartbeats_within(node.peer_timeout())
+        .into_iter();
+    let others = heartbeats.filter_map(|heartbeat| heartbeat.introduction.sender);
+    for other in others.filter(|other| other.cluster_addr != sender.cluster_addr) {
+        let (address, other_address) = (&sender.cluster_addr, &other.cluster_addr);
+        let message = if other.node_id == sender.node_id {
+            format!(
+                "{address} and {other_address} both have cluster.node_id {}: give one of them a different id",
+                other.node_id
+            )
+        } else if other.db_id != 0 && other.db_id == sender.db_id {
+            format!(
+                "{address} and {other_address} have the same catalog id {:016x}: one data directory is a copy of the other; \
+                 empty the copy, and the cluster will restore its data",
+                other.db_id
+            )
+        } else {
+            continue;
+        };
+        return Err(ClusterError::new(ErrorCode::SameNodeId, message));
+    }
+    Ok(())
+}

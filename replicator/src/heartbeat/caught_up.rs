@@ -1,0 +1,89 @@
+//! Decides which node may run continuous queries. A node that lacks points would store incomplete results for good.
+
+use proto::v1::Introduction;
+
+use super::introduction::sender_address;
+
+/// Whether another node has undelivered entries for `node` that have waited for long.
+fn is_behind(node: &Introduction, introductions: &[Introduction]) -> bool {
+    let address = sender_address(node);
+    let mut lagging = introductions.iter().flat_map(|other| &other.behind);
+    lagging.any(|lagging_address| *lagging_address == address)
+}
+
+/// Whether a node has everything that the others report.
+#[must_use]
+pub fn is_caught_up(node: &Introduction, introductions: &[Introduction]) -> bool {
+    node.is_whole && !is_behind(node, introductions)
+}
+
+/// Whether this node may run continuous queries. It waits for entries that are on their way. If all nodes lack entries
+/// that may never arrive, one of them runs the queries anyway.
+#[must_use]
+pub fn may_run_continuous_queries(local: &Introduction, peers: &[Introduction]) -> bool {
+    let has_complete_peer = peers.iter().any(|other| other.is_whole);
+    (local.is_whole || !has_complete_peer) && !is_behind(local, peers)
+}
+
+/// Whether another node has entries that this node lacks.
+#[must_use]
+pub fn has_better_peer(local: &Introduction, peers: &[Introduction]) -> bool {
+    let is_better = |other: &Introduction| {
+        is_caught_up(other, peers) && !local.behind.contains(&sender_address(other))
+    };
+    !is_caught_up(local, peers) && peers.iter().any(is_better)
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::Sender;
+
+    use super::*;
+
+    fn node(address: &str, is_complete: bool, lagging_peers: &[&str]) -> Introduction {
+        Introduction {
+            sender: Some(Sender {
+                cluster_addr: address.into(),
+                ..Sender::default()
+            }),
+            is_whole: is_complete,
+            behind: lagging_peers.iter().map(ToString::to_string).collect(),
+            ..Introduction::default()
+        }
+    }
+
+    #[test]
+    fn lagging_node_may_not_run_continuous_queries() {
+        let local = node("a", true, &[]);
+        let (idle, with_backlog) = (node("b", true, &[]), node("c", true, &["a", "x"]));
+        assert!(may_run_continuous_queries(
+            &local,
+            std::slice::from_ref(&idle)
+        ));
+        assert!(!may_run_continuous_queries(
+            &local,
+            &[idle.clone(), with_backlog.clone()]
+        ));
+        assert!(has_better_peer(&local, &[idle, with_backlog.clone()]));
+        assert!(has_better_peer(&local, std::slice::from_ref(&with_backlog)));
+        // Each node lacks entries that the other one has, so neither is better.
+        let also_with_backlog = node("a", true, &["c"]);
+        assert!(!has_better_peer(
+            &also_with_backlog,
+            std::slice::from_ref(&with_backlog)
+        ));
+        assert!(!may_run_continuous_queries(
+            &also_with_backlog,
+            &[with_backlog]
+        ));
+    }
+
+    #[test]
+    fn incomplete_node_runs_queries_if_no_peer_is_complete() {
+        let local = node("a", false, &[]);
+        assert!(may_run_continuous_queries(&local, &[node("b", false, &[])]));
+        assert!(!has_better_peer(&local, &[node("b", false, &[])]));
+        assert!(!may_run_continuous_queries(&local, &[node("b", true, &[])]));
+        assert!(has_better_peer(&local, &[node("b", true, &[])]));
+    }
+}

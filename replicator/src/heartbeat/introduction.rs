@@ -1,0 +1,77 @@
+//! The introduction that a node sends with every heartbeat.
+
+use proto::PROTOCOL_VERSIONS;
+use proto::v1::{Introduction, Protocol, RaftPhase};
+
+use crate::node::Node;
+
+/// The introduction of this node.
+#[must_use]
+pub fn introduction(node: &Node) -> Introduction {
+    let state = node.database_status.state.borrow().clone();
+    let raft = node.raft.view.borrow().clone();
+    let sender = node.sender();
+    let has_database = state.is_some();
+    let phase = match (sender.cluster_id.is_empty(), raft.phase) {
+        (false, RaftPhase::Begun) => RaftPhase::Formed,
+        (_, phase) => phase,
+    };
+    let state = state.unwrap_or_default();
+    let is_complete = has_database && !state.syncing && state.gaps.is_empty();
+    Introduction {
+        protocol: Some(Protocol {
+            min: PROTOCOL_VERSIONS.0,
+            max: PROTOCOL_VERSIONS.1,
+        }),
+        sender: Some(sender),
+        replicator_addr: node.config.cluster.replicator_address(),
+        phase: phase.into(),
+        seed_hash: node.seeds.hash(),
+        peers: node
+            .directory
+            .peers()
+            .into_iter()
+            .map(|peer| peer.address)
+            .collect(),
+        log_id: state.log_id,
+        schema_index: state.schema_index,
+        last_position: state.positions.map_or(0, |positions| positions.visible),
+        watermarks: state.watermarks,
+        last_runs: node.last_runs.borrow().list(),
+        state: node.node_state().into(),
+        founding_hash: raft.founding_hash,
+        applied_index: state.applied.map_or(0, |applied| applied.index),
+        is_whole: is_complete,
+        entry_format: state.entry_format,
+        rejoining: raft.is_rejoining,
+        has_own_schema: state.has_own_schema,
+        settled_version: node.replicated_version.get(),
+        behind: lagging_peers(node),
+    }
+}
+
+/// Peers that lag so far that their entries go to the hint log.
+fn lagging_peers(node: &Node) -> Vec<String> {
+    let queue = node.replication.queue.read().clone();
+    let Some(queue) = queue else {
+        return Vec::new();
+    };
+    queue.read(|queue| {
+        let peers = queue.peers().iter();
+        let lagging = peers.filter(|(_, cursor)| cursor.is_hinting);
+        lagging.map(|(address, _)| address.clone()).collect()
+    })
+}
+
+/// The database address of the introduced node.
+#[must_use]
+pub fn sender_address(introduction: &Introduction) -> String {
+    let sender = introduction.sender.as_ref();
+    sender.map_or_else(String::new, |sender| sender.cluster_addr.clone())
+}
+
+/// Whether the introduced node already belongs to a cluster, or has begun to found one.
+#[must_use]
+pub fn has_started_raft(introduction: &Introduction) -> bool {
+    matches!(introduction.phase(), RaftPhase::Begun | RaftPhase::Formed)
+}

@@ -1,0 +1,57 @@
+//! The version below which all writes of this node have reached all peers.
+
+use parking_lot::Mutex;
+
+/// Tracks a version until all peers have confirmed the WAL position that belongs to it.
+#[derive(Debug, Default)]
+pub struct ReplicatedVersion(Mutex<TrackerState>);
+
+#[derive(Debug, Default)]
+struct TrackerState {
+    /// A position of this node's WAL, and a version above all entries up to it.
+    pending: Option<(u64, u64)>,
+    replicated: u64,
+}
+
+impl ReplicatedVersion {
+    /// Takes the current position and version of the database, and the position that all peers have confirmed. Returns
+    /// the replicated version.
+    pub fn update(&self, wal_head: (u64, u64), confirmed: u64) -> u64 {
+        let mut state = self.0.lock();
+        let (position, version) = *state.pending.get_or_insert(wal_head);
+        if confirmed >= position {
+            state.replicated = state.replicated.max(version);
+            state.pending = None;
+        }
+        state.replicated
+    }
+
+    /// Starts over with a new WAL.
+    pub fn reset(&self) {
+        *self.0.lock() = TrackerState::default();
+    }
+
+    /// The replicated version; 0 if there is none yet.
+    #[must_use]
+    pub fn get(&self) -> u64 {
+        self.0.lock().replicated
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_is_replicated_once_its_position_is_confirmed() {
+        let tracker = ReplicatedVersion::default();
+        assert_eq!(tracker.update((10, 100), 7), 0);
+        // Later writes do not move the awaited position.
+        assert_eq!(tracker.update((20, 200), 9), 0);
+        assert_eq!(tracker.update((30, 300), 10), 100);
+        assert_eq!(tracker.update((30, 300), 25), 100);
+        assert_eq!(tracker.update((40, 400), 30), 300);
+        tracker.reset();
+        assert_eq!(tracker.get(), 0);
+    }
+}

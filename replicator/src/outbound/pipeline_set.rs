@@ -1,0 +1,199 @@
+//! Runs one pipeline per peer, as peers come and go.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use proto::ClusterId;
+use proto::config::PeerAddress;
+use tokio::task::JoinHandle;
+
+use super::pipeline::PeerPipeline;
+use crate::hints::HintStore;
+use crate::node::Node;
+use crate::peer::client::{PeerClient, RequestOrigin};
+use crate::replication::PipelineState;
+use crate::replication::shared::SharedQueue;
+use crate::replication::state::PeerCursor;
+use crate::wal_reader::cursors::{CursorFile, SavedCursor};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The pipelines of one WAL.
+pub struct PipelineSet {
+    node: Arc<Node>,
+    queue: Arc<SharedQueue>,
+    store: Arc<dyn HintStore>,
+    running: Mutex<BTreeMap<String, RunningPipeline>>,
+    saved_cursors: BTreeMap<String, SavedCursor>,
+}
+
+struct RunningPipeline {
+    state: Arc<PipelineState>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for RunningPipeline {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl PipelineSet {
+    #[must_use]
+    pub fn new(
+        node: Arc<Node>,
+        queue: Arc<SharedQueue>,
+        store: Arc<dyn HintStore>,
+        saved_cursors: BTreeMap<String, SavedCursor>,
+    ) -> Arc<Self> {
+        let pipelines = Self {
+            node,
+            queue,
+            store,
+            running: Mutex::default(),
+            saved_cursors,
+        };
+        pipelines.reconcile();
+        Arc::new(pipelines)
+    }
+
+    /// The state of each pipeline, by the address of its peer.
+    #[must_use]
+    pub fn states(&self) -> BTreeMap<String, Arc<PipelineState>> {
+        let running = self.running.lock();
+        let states = running.iter();
+        states
+            .map(|(address, running)| (address.clone(), running.state.clone()))
+            .collect()
+    }
+
+    /// Starts and stops pipelines so that each peer has one.
+    pub fn reconcile(&self) {
+        let peers = self.node.directory.peers();
+        let mut running = self.running.lock();
+        running.retain(|address, _| {
+            let is_still_peer = peers.iter().any(|peer| peer.address == *address);
+            if !is_still_peer {
+                self.queue.update(|queue| queue.remove_peer(address));
+            }
+            is_still_peer
+        });
+        for peer in peers {
+            if !running.contains_key(&peer.address) {
+                running.insert(peer.address.clone(), self.spawn_pipeline(peer));
+            }
+        }
+    }
+
+    fn spawn_pipeline(&self, peer: PeerAddress) -> RunningPipeline {
+        let saved = self.saved_cursors.get(&peer.address);
+        let cursor = saved.map_or_else(PeerCursor::default, PeerCursor::from);
+        self.queue
+            .update(|queue| queue.add_peer(&peer.address, cursor));
+        let state = Arc::new(PipelineState::default());
+        let node = self.node.clone();
+        let wal_id = self.queue.wal_id.to_string();
+        let sender = move || RequestOrigin {
+            node_id: node.config.cluster.node_id,
+            wal_id: wal_id.clone(),
+            // Empty until the cluster id is known.
+            cluster_id: ClusterId::from_bytes(&node.cluster_id())
+                .map_or_else(String::new, |id| id.to_string()),
+            secret: node.config.cluster.secret.clone(),
+        };
+        let node = self.node.clone();
+        let address = peer.address.clone();
+        let (directory, peer_address) = (node.directory.clone(), address.clone());
+        let pipeline = PeerPipeline {
+            queue: self.queue.clone(),
+            store: self.store.clone(),
+            client: PeerClient::new(peer.clone(), &self.node.directory),
+            peer,
+            sender: Arc::new(sender),
+            block_reason: Arc::new(move || node.directory.block_reason(&address)),
+            peer_storage_ids: Arc::new(move || {
+                let heartbeat = directory.last_heartbeat(&peer_address);
+                let introduction = heartbeat
+                    .map(|heartbeat| heartbeat.introduction)
+                    .unwrap_or_default();
+                match introduction.log_id {
+                    // The peer's database does not respond.
+                    0 => (0, 0),
+                    wal_id => (introduction.sender.map_or(0, |sender| sender.db_id), wal_id),
+                }
+            }),
+            is_rolled_back: self.node.alarms.is_rolled_back.clone(),
+            max_bytes: self.node.config.cluster.replication_max_coalesce_body_bytes,
+            state: state.clone(),
+            random: self.node.random.clone(),
+        };
+        RunningPipeline {
+            state,
+            task: tokio::spawn(pipeline.run()),
+        }
+    }
+
+    /// Starts and stops pipelines as peers change, and saves the cursors. Never returns.
+    pub async fn run(self: Arc<Self>, directory: PathBuf) {
+        let mut last_saved = None;
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            self.reconcile();
+            let (cursors, acknowledged) = self.cursors();
+            let acknowledge = || {
+                self.queue
+                    .acknowledged
+                    .store(acknowledged, Ordering::Release)
+            };
+            if last_saved.as_ref() == Some(&cursors) {
+                acknowledge();
+                continue;
+            }
+            match self.save(&directory, cursors.clone()).await {
+                Ok(()) => {
+                    last_saved = Some(cursors);
+                    acknowledge();
+                    self.queue.update(|_| ());
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot save cursors; more entries will be resent after a restart");
+                }
+            }
+        }
+    }
+
+    fn cursors(&self) -> (BTreeMap<String, SavedCursor>, u64) {
+        let (cursors, acknowledged) = self.queue.update_silently(|queue| queue.checkpoint());
+        let saved = cursors
+            .iter()
+            .map(|(peer, cursor)| (peer.clone(), cursor.into()));
+        (saved.collect(), acknowledged)
+    }
+
+    async fn save(
+        &self,
+        directory: &std::path::Path,
+        cursors: BTreeMap<String, SavedCursor>,
+    ) -> std::io::Result<()> {
+        let (directory, wal_id) = (directory.to_path_buf(), self.queue.wal_id.to_string());
+        let hinted_wals = self.store.wals().unwrap_or_default();
+        let save = move || {
+            let mut file = CursorFile::load(&directory);
+            // Cursors of earlier WALs are kept as long as the hint log has entries of them.
+            file.wals.retain(|id, _| {
+                hinted_wals
+                    .iter()
+                    .any(|hinted| hinted.wal_id.to_string() == *id)
+            });
+            file.wals.insert(wal_id, cursors);
+            file.save(&directory)
+        };
+        crate::blocking::run(save)
+            .await
+            .map_err(std::io::Error::other)?
+    }
+}

@@ -1,0 +1,192 @@
+//! Replicates the WAL of this node's database to its peers, and the hints that remain from earlier WALs.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use proto::{LogId, NodeId};
+use tokio::task::JoinSet;
+
+use super::pipeline_set::PipelineSet;
+use crate::hints::{HintStore, HintTask};
+use crate::node::Node;
+use crate::replication::shared::SharedQueue;
+use crate::replication::state::{HintRange, QueueLimits, ReplicationQueue, start_position};
+use crate::wal_reader::cursors::{CursorFile, SavedCursor};
+use crate::wal_reader::{follow, progress};
+
+/// Memory for own entries in bytes, shared by all pipelines.
+const RING_BYTES: usize = 64 << 20;
+/// Milliseconds that an entry waits for a peer before it goes to the hint log.
+const HINT_DELAY_MS: u64 = 2000;
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Replicates the current WAL of the database, and the hints that remain from earlier ones.
+pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
+    let mut tasks = JoinSet::new();
+    let mut current_wal: Option<LogId> = None;
+    let mut started_wals: Vec<LogId> = Vec::new();
+    loop {
+        // Data from before a node was in a cluster is not replicated until the node founds one.
+        let state = node.database_status.state.borrow().clone();
+        let state = state.filter(|state| !state.has_own_schema);
+        let wal_id = state.as_ref().map(|state| LogId(state.log_id));
+        let positions = state.and_then(|state| state.positions);
+        let wal_end = positions.map_or(0, |positions| positions.visible);
+        let hinted_wals = store.wals().unwrap_or_else(|error| {
+            tracing::error!(%error, "cannot read earlier hints");
+            Vec::new()
+        });
+        let mut other_wals = hinted_wals
+            .iter()
+            .filter(|hinted| Some(hinted.wal_id) != wal_id);
+        let has_earlier = other_wals.next().is_some();
+        let earlier_flag = &node.replication.hint_log.has_earlier_wals;
+        earlier_flag.store(has_earlier, Ordering::Relaxed);
+        if let Some(wal_id) = wal_id {
+            // Hints that remain from an earlier WAL of this node are sent, too.
+            for old_wal in hinted_wals
+                .into_iter()
+                .filter(|hinted| hinted.wal_id != wal_id)
+            {
+                if !started_wals.contains(&old_wal.wal_id) {
+                    started_wals.push(old_wal.wal_id);
+                    let range = Some(old_wal.range);
+                    let task = replicate_wal(
+                        &node,
+                        &store,
+                        old_wal.wal_id,
+                        range,
+                        old_wal.range.through,
+                        None,
+                    );
+                    tasks.spawn(task);
+                }
+            }
+            if current_wal != Some(wal_id) && !started_wals.contains(&wal_id) {
+                current_wal = Some(wal_id);
+                started_wals.push(wal_id);
+                let hinted_wals = store.wals().unwrap_or_default();
+                let range = hinted_wals
+                    .iter()
+                    .find(|hinted| hinted.wal_id == wal_id)
+                    .map(|hinted| hinted.range);
+                let saved_cursors =
+                    CursorFile::load(&PathBuf::from(node.config.cluster.state_dir()))
+                        .for_wal(wal_id);
+                let cursor_position =
+                    |cursor: &SavedCursor| cursor.confirmed.max(cursor.scanned_through);
+                let hinted_through = range.map_or(0, |range| range.through);
+                if saved_cursors
+                    .values()
+                    .map(cursor_position)
+                    .chain([hinted_through])
+                    .any(|position| position > wal_end)
+                {
+                    node.alarms.is_rolled_back.send_replace(true);
+                    continue;
+                }
+                let peers = node.directory.peers().into_iter();
+                let peer_positions =
+                    peers.map(|peer| saved_cursors.get(&peer.address).map_or(0, cursor_position));
+                let after = start_position(peer_positions, range);
+                tasks.spawn(replicate_wal(
+                    &node,
+                    &store,
+                    wal_id,
+                    range,
+                    after,
+                    Some(wal_end),
+                ));
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        while let Some(result) = tasks.try_join_next() {
+            if let Err(error) = result {
+                node.alarms
+                    .fatal
+                    .send_replace(Some(format!("replication ended: {error}")));
+            }
+        }
+    }
+}
+
+/// Replicates one WAL to all peers. For the current WAL of the database, `wal_end` is the position that it has reached
+/// by now. Without `wal_end`, only the hints of an earlier WAL are left.
+fn replicate_wal(
+    node: &Arc<Node>,
+    store: &Arc<dyn HintStore>,
+    wal_id: LogId,
+    hint_range: Option<HintRange>,
+    after: u64,
+    wal_end: Option<u64>,
+) -> impl Future<Output = ()> + Send + use<> {
+    let (node, store) = (node.clone(), store.clone());
+    async move {
+        let limits = QueueLimits {
+            ring_bytes: RING_BYTES,
+            hint_delay_ms: HINT_DELAY_MS,
+            hints_enabled: node.config.hinted_handoff.enabled,
+        };
+        let node_id = NodeId(node.config.cluster.node_id);
+        let mut queue = ReplicationQueue::new(limits, after, hint_range);
+        queue.record_wal_end(wal_end.unwrap_or(u64::MAX));
+        let shared_queue = SharedQueue::new(wal_id, node_id, queue, wal_end.is_some());
+        let directory = PathBuf::from(node.config.cluster.state_dir());
+        let saved_cursors = CursorFile::load(&directory).for_wal(wal_id);
+        let pipelines = PipelineSet::new(
+            node.clone(),
+            shared_queue.clone(),
+            store.clone(),
+            saved_cursors,
+        );
+        let mut tasks = JoinSet::new();
+        tasks.spawn(pipelines.clone().run(directory));
+        let hint_task = HintTask {
+            queue: shared_queue.clone(),
+            store,
+            limits: node.config.hinted_handoff.clone(),
+            state: node.replication.hint_log.clone(),
+            clock: node.clock.clone(),
+            fatal: node.alarms.fatal.clone(),
+        };
+        tasks.spawn(hint_task.run());
+        if wal_end.is_none() {
+            wait_until_sent(&shared_queue).await;
+            return;
+        }
+        *node.replication.queue.write() = Some(shared_queue.clone());
+        tasks.spawn(publish_pipeline_states(node.clone(), pipelines));
+        let consumed = Arc::new(AtomicU64::new(0));
+        let progress_task = progress::run(node.clone(), shared_queue.clone(), consumed.clone());
+        tasks.spawn(progress_task);
+        let follow::FollowEnd::WalReplaced =
+            follow::run(&node.database, &shared_queue, &consumed).await;
+        tracing::error!(log = %wal_id, "the database has a new WAL: sending the rest of the old one first");
+        wait_until_sent(&shared_queue).await;
+    }
+}
+
+/// Keeps the published pipeline states up to date, for status pages and for the database.
+async fn publish_pipeline_states(node: Arc<Node>, pipelines: Arc<PipelineSet>) {
+    loop {
+        *node.replication.pipelines.write() = pipelines.states();
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Waits until every peer has confirmed everything, or was told about a gap.
+async fn wait_until_sent(queue: &SharedQueue) {
+    let mut changes = queue.subscribe();
+    loop {
+        let is_sent = queue.read(|queue| {
+            queue.hint_range().is_none()
+                && queue.peers().keys().all(|peer| queue.is_caught_up(peer))
+        });
+        if is_sent {
+            return;
+        }
+        let _timeout = tokio::time::timeout(POLL_INTERVAL, changes.changed()).await;
+    }
+}

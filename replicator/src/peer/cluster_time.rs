@@ -1,0 +1,219 @@
+//! Cluster time: the time on which most clocks agree.
+
+use std::collections::VecDeque;
+
+use parking_lot::Mutex;
+
+/// The number of measurements to keep per peer.
+const MAX_SAMPLES: usize = 8;
+
+/// The four timestamps of a heartbeat in nanoseconds: the inner ones from the peer's wall clock, the outer ones from
+/// this node's monotonic clock.
+#[derive(Debug, Clone, Copy)]
+pub struct ClockExchange {
+    pub sent_ns: i64,
+    pub received_ns: i64,
+    pub responded_ns: i64,
+    pub returned_ns: i64,
+}
+
+impl ClockExchange {
+    /// The offset of the peer's clock and the round-trip time (NTP, RFC 5905 §8).
+    #[must_use]
+    pub fn measure(&self) -> (i64, i64) {
+        let request_offset = self.received_ns.saturating_sub(self.sent_ns);
+        let response_offset = self.responded_ns.saturating_sub(self.returned_ns);
+        let processing_time = self.responded_ns.saturating_sub(self.received_ns);
+        let round_trip = self
+            .returned_ns
+            .saturating_sub(self.sent_ns)
+            .saturating_sub(processing_time);
+        (request_offset / 2 + response_offset / 2, round_trip.max(0))
+    }
+}
+
+/// The last measurements of a peer.
+#[derive(Debug, Clone, Default)]
+pub struct ClockSamples(VecDeque<(i64, i64)>);
+
+impl ClockSamples {
+    pub fn add(&mut self, exchange: &ClockExchange) {
+        if self.0.len() == MAX_SAMPLES {
+            self.0.pop_front();
+        }
+        self.0.push_back(exchange.measure());
+    }
+
+    /// Nanoseconds that the peer's clock is ahead, according to the fastest exchange.
+    #[must_use]
+    pub fn offset_ns(&self) -> Option<i64> {
+        self.0
+            .iter()
+            .min_by_key(|(_, round_trip)| *round_trip)
+            .map(|(offset, _)| *offset)
+    }
+}
+
+/// Time after which a clock that has jumped is trusted without a majority.
+const SUSPECT_PERIOD_NS: i64 = 60_000_000_000;
+/// Clocks that differ by no more than this have not jumped.
+const JUMP_THRESHOLD_NS: i64 = 1_000_000_000;
+
+/// Cluster time, kept by the monotonic clock, so that a jump of this node's wall clock does not affect it.
+#[derive(Debug, Default)]
+pub struct ClusterTime(Mutex<Option<TimeEstimate>>);
+
+/// Times of the monotonic clock, in nanoseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct TimeEstimate {
+    /// The offset of cluster time from the monotonic clock.
+    offset_ns: i64,
+    /// The time at which all clocks began to disagree with cluster time.
+    suspect_since: Option<i64>,
+}
+
+impl ClusterTime {
+    /// Cluster time in nanoseconds since 1970. `offsets` are the offsets of this node's wall clock and those of its
+    /// peers from the monotonic clock. The result is remembered once all peers have been contacted.
+    pub fn now_ns(&self, offsets: Vec<i64>, monotonic_ns: i64, has_enough_samples: bool) -> i64 {
+        let mut previous = self.0.lock();
+        let estimate = estimate_time(*previous, offsets, monotonic_ns);
+        if has_enough_samples {
+            *previous = Some(estimate);
+        }
+        monotonic_ns.saturating_add(estimate.offset_ns)
+    }
+}
+
+/// Takes the lower median of three or more clocks. With only one or two, no majority can tell which clock is wrong.
+/// Then a clock that has not jumped wins, and after a while the nearest one.
+fn estimate_time(
+    previous: Option<TimeEstimate>,
+    mut offsets: Vec<i64>,
+    monotonic_ns: i64,
+) -> TimeEstimate {
+    offsets.sort_unstable();
+    let median = offsets.get(offsets.len().saturating_sub(1) / 2);
+    let trust = |offset_ns| TimeEstimate {
+        offset_ns,
+        suspect_since: None,
+    };
+    let median = median.copied().unwrap_or(0);
+    let Some(previous) = previous.filter(|_| offsets.len() < 3) else {
+        return trust(median);
+    };
+    let distance = |offset: &i64| offset.saturating_sub(previous.offset_ns).saturating_abs();
+    let nearest = offsets.iter().copied().min_by_key(distance);
+    let nearest = nearest.unwrap_or(previous.offset_ns);
+    let since = previous.suspect_since.unwrap_or(monotonic_ns);
+    match distance(&nearest) > JUMP_THRESHOLD_NS
+        && monotonic_ns.saturating_sub(since) < SUSPECT_PERIOD_NS
+    {
+        true => TimeEstimate {
+            suspect_since: Some(since),
+            ..previous
+        },
+        false => trust(nearest),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn offset_comes_from_fastest_exchange() {
+        let mut samples = ClockSamples::default();
+        assert_eq!(samples.offset_ns(), None);
+        // The peer is 1,000 ahead, and the way back takes 300 longer.
+        samples.add(&ClockExchange {
+            sent_ns: 0,
+            received_ns: 1100,
+            responded_ns: 1150,
+            returned_ns: 550,
+        });
+        samples.add(&ClockExchange {
+            sent_ns: 0,
+            received_ns: 1010,
+            responded_ns: 1020,
+            returned_ns: 30,
+        });
+        assert_eq!(samples.offset_ns(), Some(1000));
+        for _ in 0..MAX_SAMPLES {
+            samples.add(&ClockExchange {
+                sent_ns: 0,
+                received_ns: 60,
+                responded_ns: 60,
+                returned_ns: 100,
+            });
+        }
+        assert_eq!(samples.offset_ns(), Some(10), "old ones are forgotten");
+    }
+
+    const SECOND: i64 = 1_000_000_000;
+
+    /// The offset of cluster time from the monotonic clock in seconds, after some readings one second apart.
+    fn final_offset_secs(readings: &[&[i64]]) -> i64 {
+        let time = ClusterTime::default();
+        let mut offset = 0;
+        for (second, clocks) in (0..).zip(readings) {
+            let clocks = clocks.iter().map(|clock| clock * SECOND).collect();
+            offset = time.now_ns(clocks, second * SECOND, true) / SECOND - second;
+        }
+        offset
+    }
+
+    #[test]
+    fn single_wrong_clock_does_not_shift_cluster_time() {
+        assert_eq!(final_offset_secs(&[&[7]]), 7);
+        // One of three clocks is an hour ahead or behind, from any node's point of view.
+        assert_eq!(final_offset_secs(&[&[3600, 0, 0]]), 0);
+        assert_eq!(final_offset_secs(&[&[0, -3600, 0]]), 0);
+        // Nothing is known yet, so the earlier one of two clocks is trusted.
+        assert_eq!(final_offset_secs(&[&[0, 300]]), 0);
+        assert_eq!(final_offset_secs(&[&[0, -300]]), -300);
+    }
+
+    #[test]
+    fn stable_clock_wins_over_jumped_clock() {
+        assert_eq!(final_offset_secs(&[&[0, 0], &[3600, 0]]), 0);
+        assert_eq!(final_offset_secs(&[&[0, 0], &[-3600, 0]]), 0);
+        assert_eq!(final_offset_secs(&[&[0, 0], &[0, -3600]]), 0);
+    }
+
+    #[test]
+    fn estimate_is_not_retained_before_peers_are_contacted() {
+        let time = ClusterTime::default();
+        assert_eq!(time.now_ns(vec![3600 * SECOND], 0, false), 3600 * SECOND);
+        assert_eq!(time.now_ns(vec![3600 * SECOND, 0], 0, true), 0);
+    }
+
+    #[test]
+    fn lone_clock_jump_is_trusted_after_one_minute() {
+        assert_eq!(
+            final_offset_secs(&[&[0], &[1]]),
+            1,
+            "small steps are followed"
+        );
+        let offset_after_jump = |reading_count: usize| {
+            let mut readings: Vec<&[i64]> = vec![&[0]];
+            readings.extend(std::iter::repeat_n(&[3600_i64][..], reading_count));
+            final_offset_secs(&readings)
+        };
+        assert_eq!(offset_after_jump(1), 0);
+        assert_eq!(offset_after_jump(60), 0);
+        assert_eq!(offset_after_jump(61), 3600);
+    }
+
+    #[test]
+    fn extreme_timestamps_do_not_overflow() {
+        let extreme = ClockExchange {
+            sent_ns: i64::MIN,
+            received_ns: i64::MAX,
+            responded_ns: i64::MAX,
+            returned_ns: 0,
+        };
+        let _no_overflow = extreme.measure();
+        let _no_overflow = ClusterTime::default().now_ns(vec![i64::MAX], i64::MAX, true);
+    }
+}

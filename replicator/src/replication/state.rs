@@ -1,0 +1,480 @@
+//! The state of replication as a pure state machine: the entries to send, and the position of each peer.
+//!
+//! This node's own entries arrive in order. They stay in memory, in the *ring*, until every peer has confirmed them or
+//! they are in the hint log on disk. Each peer has a cursor, `confirmed`. A peer is *hinting* while it is behind the
+//! ring, or once its next entry has waited for too long. Then all entries from the lowest cursor of a hinting peer on
+//! go into the hint log, each of them once. They stay there until every peer has confirmed them.
+//!
+//! After each call, an entry that some peer has not confirmed is in the ring, in the hint log, or behind a gap that the
+//! peer will be told about. Everything up to the *acknowledged* position is, for each peer, confirmed, in the hint log,
+//! or lost for good.
+//!
+//! The database truncates its WAL only up to the acknowledged position, unless the WAL exceeds its own limits of size
+//! or age. Entries that are lost that way, or to the limits of the hint log, become a gap, which anti-entropy closes.
+
+mod hints;
+mod lag;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use proto::frame::{Frame, MAX_ENTRIES};
+
+/// The limits of a replication queue.
+#[derive(Debug, Clone, Copy)]
+pub struct QueueLimits {
+    /// Maximum size of the entries in memory, in bytes.
+    pub ring_bytes: usize,
+    /// Milliseconds that an entry waits in memory before it goes to the hint log.
+    pub hint_delay_ms: u64,
+    /// Whether hinted handoff is enabled. Without it, entries that a peer misses become a gap at once.
+    pub hints_enabled: bool,
+}
+
+/// An item read from the WAL.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum WalItem {
+    Entry(Bytes),
+    /// The WAL no longer has the entries up to this position.
+    Gap,
+}
+
+#[derive(Debug)]
+struct RingItem {
+    through: u64,
+    content: WalItem,
+    queued_at_ms: u64,
+}
+
+/// The positions `(from, through]` that the hint log covers. Not every position has an entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HintRange {
+    pub from: u64,
+    pub through: u64,
+}
+
+/// The replication position of a peer.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PeerCursor {
+    /// The peer has confirmed everything up to this position, or it lies in a gap. The next request starts here.
+    pub confirmed: u64,
+    /// Between `confirmed` and this position there are only entries of other nodes, so the peer lacks nothing.
+    pub scanned_through: u64,
+    /// The next request declares a gap that ends at `confirmed`.
+    pub has_pending_gap: bool,
+    /// The end of the last declared gap; 0 if there was none.
+    pub gap_end: u64,
+    /// The last entry that the peer dropped because it does not have the entry's database.
+    pub dropped_through: u64,
+    pub is_hinting: bool,
+    /// The write time of the first hinted entry that the peer lacks, as of the last check, in milliseconds since 1970;
+    /// 0 if never checked.
+    pub oldest_hint_ms: u64,
+}
+
+/// The next step of a pipeline.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PipelineStep {
+    /// There is nothing to send.
+    Wait,
+    /// Send this batch.
+    Send(EntryBatch),
+    /// Read the hint log, which covers everything up to `through`, and pass the frames to
+    /// [`ReplicationQueue::next_step_from_hints`].
+    ReadHints { after: u64, through: u64 },
+}
+
+/// The content of a request to a peer. It covers `(after, through]`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EntryBatch {
+    pub after: u64,
+    pub through: u64,
+    pub declares_gap: bool,
+    pub frames: Vec<Frame>,
+}
+
+/// Frames to write to the hint log. Call [`ReplicationQueue::record_hints_written`] once they are on disk.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HintBatch {
+    /// The range that the hint log covers after the write.
+    pub range: HintRange,
+    /// A frame without bytes marks a gap.
+    pub frames: Vec<Frame>,
+}
+
+/// The replication state of one WAL towards all peers.
+#[derive(Debug)]
+pub struct ReplicationQueue {
+    limits: QueueLimits,
+    ring: VecDeque<RingItem>,
+    bytes: usize,
+    /// All entries in the ring are above this position.
+    floor: u64,
+    /// The position up to which the WAL was read.
+    read_through: u64,
+    /// The highest position that the WAL is known to have reached. No peer can have later entries of it.
+    wal_end: u64,
+    peers: BTreeMap<String, PeerCursor>,
+    hint_range: Option<HintRange>,
+}
+
+impl ReplicationQueue {
+    /// Creates a queue that begins above `after`. `hint_range` is the range that the hint log already covers.
+    #[must_use]
+    pub fn new(limits: QueueLimits, after: u64, hint_range: Option<HintRange>) -> Self {
+        Self {
+            limits,
+            ring: VecDeque::new(),
+            bytes: 0,
+            floor: after,
+            read_through: after,
+            wal_end: after,
+            peers: BTreeMap::new(),
+            hint_range,
+        }
+    }
+
+    /// Records that the WAL has reached a position.
+    pub fn record_wal_end(&mut self, position: u64) {
+        self.wal_end = self.wal_end.max(position);
+    }
+
+    /// Whether the WAL has ever reached a position.
+    #[must_use]
+    pub fn wal_has_reached(&self, position: u64) -> bool {
+        position <= self.wal_end
+    }
+
+    /// Adds a peer. A peer that is already known keeps its cursor.
+    pub fn add_peer(&mut self, peer: &str, cursor: PeerCursor) {
+        self.peers.entry(peer.to_string()).or_insert(cursor);
+    }
+
+    /// Removes a peer, and evicts the entries that only this peer needed.
+    pub fn remove_peer(&mut self, peer: &str) {
+        self.peers.remove(peer);
+        self.evict();
+    }
+
+    #[must_use]
+    pub fn peers(&self) -> &BTreeMap<String, PeerCursor> {
+        &self.peers
+    }
+
+    #[must_use]
+    pub fn read_through(&self) -> u64 {
+        self.read_through
+    }
+
+    #[must_use]
+    pub fn hint_range(&self) -> Option<HintRange> {
+        self.hint_range
+    }
+
+    #[must_use]
+    pub fn ring_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether the ring has room. If it is full, nothing may be pushed.
+    #[must_use]
+    pub fn has_capacity(&self) -> bool {
+        self.bytes < self.limits.ring_bytes
+    }
+
+    /// Adds the next entry, or a gap that ends at `through`.
+    pub fn push(&mut self, through: u64, content: WalItem, now_ms: u64) {
+        if through <= self.read_through {
+            return;
+        }
+        self.read_through = through;
+        self.record_wal_end(through);
+        self.bytes += memory_size(&content);
+        self.ring.push_back(RingItem {
+            through,
+            content,
+            queued_at_ms: now_ms,
+        });
+        if self.peers.is_empty() {
+            self.evict();
+        }
+    }
+
+    /// Records that all positions up to `through` that were not pushed hold entries of other nodes.
+    pub fn advance(&mut self, through: u64) {
+        self.read_through = self.read_through.max(through);
+        self.record_wal_end(through);
+        self.evict();
+    }
+
+    /// The cursors to save for a restart, and the position that may be acknowledged once they are saved.
+    #[must_use]
+    pub fn checkpoint(&mut self) -> (BTreeMap<String, PeerCursor>, u64) {
+        self.skip_foreign_entries();
+        (self.peers.clone(), self.acknowledged())
+    }
+
+    /// Moves the cursors of peers that lack nothing past the entries of other nodes.
+    fn skip_foreign_entries(&mut self) {
+        let (ring, floor, read_through) = (&self.ring, self.floor, self.read_through);
+        for cursor in self.peers.values_mut() {
+            let position = cursor.position();
+            if position >= floor && first_above(ring, position) == ring.len() {
+                cursor.scanned_through = read_through.max(position);
+            }
+        }
+    }
+
+    /// Starts again above a lower position, from which the WAL still has entries that a peer lacks.
+    pub fn rewind(&mut self, after: u64) {
+        if after < self.floor {
+            self.ring.clear();
+            self.bytes = 0;
+            self.floor = after;
+            self.read_through = after;
+        }
+    }
+
+    /// The lowest position above which all entries are available without the WAL.
+    #[must_use]
+    pub fn lowest_available(&self) -> u64 {
+        let hinted = self.hint_range.filter(|range| range.through >= self.floor);
+        hinted.map_or(self.floor, |range| range.from.min(self.floor))
+    }
+
+    /// Decides which peers are hinting. Call this periodically.
+    pub fn tick(&mut self, now_ms: u64) {
+        let is_memory_low = self.bytes > self.limits.ring_bytes / 2;
+        let (ring, floor, hint_delay_ms) = (&self.ring, self.floor, self.limits.hint_delay_ms);
+        for cursor in self.peers.values_mut() {
+            let next_item = ring.get(first_above(ring, cursor.position()));
+            let is_overdue = next_item
+                .is_some_and(|item| now_ms.saturating_sub(item.queued_at_ms) > hint_delay_ms);
+            let blocks_eviction = ring
+                .front()
+                .is_some_and(|item| cursor.position() < item.through);
+            let needs_hints =
+                cursor.position() < floor || is_overdue || is_memory_low && blocks_eviction;
+            if needs_hints && !self.limits.hints_enabled {
+                cursor.skip_to(self.read_through);
+                continue;
+            }
+            cursor.is_hinting = needs_hints;
+        }
+        self.evict();
+    }
+
+    /// The next step for a peer. A batch has at most `max_bytes` bytes, or a single entry.
+    pub fn next_step(&mut self, peer: &str, max_bytes: usize) -> PipelineStep {
+        let Some(cursor) = self.peers.get_mut(peer) else {
+            return PipelineStep::Wait;
+        };
+        let first = self.ring.get(first_above(&self.ring, cursor.position()));
+        // The hint log may still have entries that the WAL has lost.
+        let is_gap = first.is_some_and(|item| item.content == WalItem::Gap);
+        if cursor.position() < self.floor || is_gap {
+            let end = first.map_or(self.floor, |item| item.through.max(self.floor));
+            match self
+                .hint_range
+                .filter(|range| range.through > cursor.position())
+            {
+                Some(range) if range.from <= cursor.position() => {
+                    return PipelineStep::ReadHints {
+                        after: cursor.position(),
+                        through: range.through,
+                    };
+                }
+                Some(range) if is_gap || range.from < self.floor => {
+                    cursor.skip_to(range.from.min(end));
+                    return self.next_step(peer, max_bytes);
+                }
+                _ => cursor.skip_to(self.floor),
+            }
+        }
+        let mut index = first_above(&self.ring, cursor.position());
+        while let Some(item) = self.ring.get(index)
+            && item.content == WalItem::Gap
+        {
+            cursor.skip_to(item.through);
+            index += 1;
+        }
+        let mut batch = cursor.empty_batch();
+        let mut bytes = 0;
+        while let Some(item) = self.ring.get(index)
+            && let WalItem::Entry(entry) = &item.content
+        {
+            let is_full = bytes + entry.len() > max_bytes || batch.frames.len() == MAX_ENTRIES;
+            if is_full && !batch.frames.is_empty() {
+                break;
+            }
+            bytes += entry.len();
+            batch.push(item.through, entry.clone());
+            index += 1;
+        }
+        batch.into_step()
+    }
+
+    /// Records that a peer has confirmed a batch.
+    pub fn confirm(&mut self, peer: &str, batch: &EntryBatch, dropped_through: u64) {
+        if let Some(cursor) = self.peers.get_mut(peer) {
+            cursor.confirmed = cursor.confirmed.max(batch.through);
+            cursor.dropped_through = cursor.dropped_through.max(dropped_through);
+            if batch.declares_gap {
+                cursor.has_pending_gap = false;
+                cursor.gap_end = cursor.gap_end.max(batch.after);
+            }
+        }
+        self.evict();
+    }
+
+    /// Moves a peer's cursor to the watermark that the peer reports, which may be lower or higher than assumed. Returns
+    /// whether everything above it is available here.
+    pub fn reset_cursor(&mut self, peer: &str, watermark: u64) -> bool {
+        let lowest = self.lowest_available();
+        if let Some(cursor) = self.peers.get_mut(peer) {
+            cursor.scanned_through = match watermark < cursor.confirmed {
+                true => watermark,
+                false => cursor.scanned_through.max(watermark),
+            };
+            cursor.confirmed = watermark;
+            cursor.has_pending_gap = false;
+            if watermark < cursor.dropped_through {
+                cursor.dropped_through = 0;
+            }
+        }
+        let position = self.peers.get(peer).map_or(watermark, PeerCursor::position);
+        position >= lowest
+    }
+
+    /// The position up to which each own entry is, for every peer, confirmed, in the hint log, or lost.
+    #[must_use]
+    pub fn acknowledged(&self) -> u64 {
+        let safe_position = |cursor: &PeerCursor| self.safe_position(cursor);
+        self.peers
+            .values()
+            .map(safe_position)
+            .min()
+            .unwrap_or(self.read_through)
+    }
+
+    fn safe_position(&self, cursor: &PeerCursor) -> u64 {
+        let position = cursor.position();
+        if let Some(range) = self.hint_range
+            && range.from <= position
+            && range.through > position
+        {
+            // Not higher, even if only entries of other nodes follow: after a restart, only the range proves that
+            // nothing is missing.
+            return range.through;
+        }
+        let has_no_backlog = first_above(&self.ring, position) == self.ring.len();
+        match has_no_backlog && position >= self.floor {
+            true => self.read_through.max(position),
+            false => position,
+        }
+    }
+
+    /// Whether a peer has confirmed everything.
+    #[must_use]
+    pub fn is_caught_up(&self, peer: &str) -> bool {
+        self.peers.get(peer).is_none_or(|cursor| {
+            let has_no_backlog = first_above(&self.ring, cursor.position()) == self.ring.len();
+            has_no_backlog && cursor.position() >= self.floor && !cursor.has_pending_gap
+        })
+    }
+
+    /// Drops entries that all peers have confirmed. When memory is short, also drops entries that are in the hint log.
+    fn evict(&mut self) {
+        while let Some(front) = self.ring.front() {
+            let is_memory_low = self.bytes > self.limits.ring_bytes / 2;
+            let hints = self.hint_range;
+            let is_safe = |cursor: &PeerCursor| {
+                let on_disk = hints.is_some_and(|range| {
+                    range.from <= cursor.position() && range.through >= front.through
+                });
+                cursor.position() >= front.through || is_memory_low && on_disk
+            };
+            if !self.peers.values().all(is_safe) {
+                break;
+            }
+            self.floor = front.through;
+            self.bytes -= memory_size(&front.content);
+            self.ring.pop_front();
+        }
+    }
+}
+
+/// The position above which to read the WAL after a start, given the peers' cursors and the range of the hint log.
+#[must_use]
+pub fn start_position(cursors: impl Iterator<Item = u64>, hints: Option<HintRange>) -> u64 {
+    let resume_position = |cursor: u64| match hints {
+        Some(range) if range.from <= cursor => range.through.max(cursor),
+        _ => cursor,
+    };
+    cursors.map(resume_position).min().unwrap_or(0)
+}
+
+impl PeerCursor {
+    /// The position up to which nothing is left to send.
+    #[must_use]
+    pub fn position(&self) -> u64 {
+        self.confirmed.max(self.scanned_through)
+    }
+
+    fn skip_to(&mut self, through: u64) {
+        if through > self.position() {
+            self.confirmed = through;
+            self.has_pending_gap = true;
+        }
+    }
+
+    fn empty_batch(&self) -> EntryBatch {
+        EntryBatch {
+            after: self.confirmed,
+            through: self.confirmed,
+            declares_gap: self.has_pending_gap,
+            frames: Vec::new(),
+        }
+    }
+}
+
+impl EntryBatch {
+    fn push(&mut self, position: u64, entry: Bytes) {
+        self.through = position;
+        self.frames.push(Frame { position, entry });
+    }
+
+    fn into_step(self) -> PipelineStep {
+        match self.frames.is_empty() && !self.declares_gap {
+            true => PipelineStep::Wait,
+            false => PipelineStep::Send(self),
+        }
+    }
+}
+
+impl RingItem {
+    fn to_frame(&self) -> Frame {
+        Frame {
+            position: self.through,
+            entry: match &self.content {
+                WalItem::Entry(entry) => entry.clone(),
+                WalItem::Gap => Bytes::new(),
+            },
+        }
+    }
+}
+
+fn memory_size(content: &WalItem) -> usize {
+    match content {
+        WalItem::Entry(entry) => entry.len() + 64,
+        WalItem::Gap => 64,
+    }
+}
+
+/// The index of the first item above a position.
+fn first_above(ring: &VecDeque<RingItem>, position: u64) -> usize {
+    ring.partition_point(|item| item.through <= position)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,168 @@
+//! The queue's view of the hint log: the entries to write to it, send from it and remove from it.
+
+use bytes::Bytes;
+use proto::frame::Frame;
+
+use super::{
+    HintBatch, HintRange, PeerCursor, PipelineStep, ReplicationQueue, RingItem, WalItem,
+    first_above, memory_size,
+};
+
+impl ReplicationQueue {
+    /// The next step for a peer, from the frames that were read for [`PipelineStep::ReadHints`]. Returns
+    /// [`PipelineStep::Wait`] if the queue has changed since, or if there were no frames. Call again at once then.
+    pub fn next_step_from_hints(
+        &mut self,
+        peer: &str,
+        after: u64,
+        through: u64,
+        frames: Vec<Frame>,
+    ) -> PipelineStep {
+        // The limits may have truncated the hint log while it was read.
+        let is_intact = self.hint_range.is_some_and(|range| range.from <= after);
+        let Some(cursor) = self.peers.get_mut(peer) else {
+            return PipelineStep::Wait;
+        };
+        if cursor.position() != after || !is_intact {
+            return PipelineStep::Wait;
+        }
+        let mut frames = frames.into_iter().peekable();
+        while let Some(gap) = frames.next_if(|frame| frame.entry.is_empty()) {
+            cursor.skip_to(gap.position);
+        }
+        let mut batch = cursor.empty_batch();
+        for frame in frames {
+            if frame.entry.is_empty() {
+                break;
+            }
+            batch.push(frame.position, frame.entry);
+        }
+        if batch.frames.is_empty() {
+            // Only entries of other nodes lie in this range. The hint log may have grown since.
+            cursor.scanned_through = cursor.scanned_through.max(through);
+        }
+        batch.into_step()
+    }
+
+    /// The next frames for the hint log, of about `max_bytes` bytes. With `include_foreign`, the batch may have no
+    /// frames, and only extend the range over entries of other nodes.
+    #[must_use]
+    pub fn next_hint_batch(&self, max_bytes: usize, include_foreign: bool) -> Option<HintBatch> {
+        let hinting = self.peers.values().filter(|cursor| cursor.is_hinting);
+        let lowest = hinting.map(PeerCursor::position).min()?;
+        let start = lowest.max(self.floor);
+        let Some(hinted) = self.hint_range else {
+            return self.hint_batch_after(
+                HintRange {
+                    from: start,
+                    through: start,
+                },
+                max_bytes,
+            );
+        };
+        if start < hinted.from {
+            // Extends the range downwards in one batch, once the WAL was read that far.
+            return (self.read_through >= hinted.from)
+                .then(|| self.hint_batch_before(start, hinted));
+        }
+        if hinted.through < self.floor {
+            // No peer needs the entries between the hint log and the ring. The hint log only serves the peers that
+            // still read it.
+            return None;
+        }
+        let batch = self.hint_batch_after(hinted, max_bytes);
+        if batch.is_none() && include_foreign && self.read_through > hinted.through {
+            return Some(HintBatch {
+                range: HintRange {
+                    through: self.read_through,
+                    ..hinted
+                },
+                frames: Vec::new(),
+            });
+        }
+        batch
+    }
+
+    /// The frames that follow a range.
+    fn hint_batch_after(&self, hinted: HintRange, max_bytes: usize) -> Option<HintBatch> {
+        let mut batch = HintBatch {
+            range: hinted,
+            frames: Vec::new(),
+        };
+        let mut bytes = 0;
+        for item in self.ring.range(first_above(&self.ring, hinted.through)..) {
+            if bytes >= max_bytes {
+                break;
+            }
+            bytes += memory_size(&item.content);
+            batch.range.through = item.through;
+            batch.frames.push(item.to_frame());
+        }
+        (!batch.frames.is_empty()).then_some(batch)
+    }
+
+    /// The frames between a lower start and a range.
+    fn hint_batch_before(&self, from: u64, hinted: HintRange) -> HintBatch {
+        let items = self.ring.range(first_above(&self.ring, from)..);
+        let earlier_items = items.take_while(|item| item.through <= hinted.from);
+        let mut frames: Vec<Frame> = earlier_items.map(RingItem::to_frame).collect();
+        let next = self.ring.get(first_above(&self.ring, hinted.from));
+        let last = frames.last().map_or(from, |frame| frame.position);
+        if next.is_some_and(|item| item.content == WalItem::Gap) && last < hinted.from {
+            // The gap begins below the range, and ends within or above it.
+            frames.push(Frame {
+                position: hinted.from,
+                entry: Bytes::new(),
+            });
+        }
+        HintBatch {
+            range: HintRange { from, ..hinted },
+            frames,
+        }
+    }
+
+    /// Records that frames are on disk.
+    pub fn record_hints_written(&mut self, batch: &HintBatch) {
+        self.hint_range = Some(match self.hint_range {
+            // Entries that were truncated in the meantime stay truncated.
+            Some(hinted) if batch.range.through > hinted.through => HintRange {
+                from: hinted.from,
+                through: batch.range.through,
+            },
+            _ => batch.range,
+        });
+        self.evict();
+    }
+
+    /// Records that the hint log has dropped everything up to a position, because it was too large or too old.
+    pub fn record_hints_dropped(&mut self, from: u64) {
+        if let Some(range) = &mut self.hint_range {
+            range.from = range.from.max(from);
+            if range.from >= range.through {
+                self.hint_range = None;
+            }
+        }
+    }
+
+    /// Removes the hints that no peer needs any more. Returns the position up to which to truncate the hint log, and
+    /// whether that is all of it.
+    pub fn take_unneeded_hints(&mut self) -> Option<(u64, bool)> {
+        let hinted = self.hint_range?;
+        self.skip_foreign_entries();
+        let lowest = self.peers.values().map(PeerCursor::position).min();
+        let through = lowest.unwrap_or(u64::MAX).min(hinted.through);
+        let is_hinting = self.peers.values().any(|cursor| cursor.is_hinting);
+        if through == hinted.through && !is_hinting {
+            self.hint_range = None;
+            return Some((through, true));
+        }
+        if through <= hinted.from {
+            return None;
+        }
+        self.hint_range = Some(HintRange {
+            from: through,
+            ..hinted
+        });
+        Some((through, false))
+    }
+}

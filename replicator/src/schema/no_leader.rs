@@ -1,0 +1,161 @@
+//! Explains why there is no leader.
+
+use std::time::Duration;
+
+use proto::v1::{Member, Sender};
+
+use crate::node::Node;
+
+/// Members with a heartbeat within this time count as running.
+const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(5);
+
+/// The state of a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum MemberState {
+    Reachable,
+    Unreachable,
+    /// The member responds, but its disk is not the one that Raft counts on.
+    RaftLogLost,
+}
+
+/// The reason for a missing leader, as an error message.
+#[must_use]
+pub fn no_leader_message(node: &Node) -> String {
+    let mut members = node.raft.view.borrow().members.clone();
+    members.retain(|member| member.voter);
+    if members.is_empty() {
+        let seeds = node.seeds.addresses.iter().map(|address| Member {
+            cluster_addr: address.clone(),
+            ..Member::default()
+        });
+        members = seeds.collect();
+    }
+    let heartbeats = node
+        .directory
+        .heartbeats_within(MAX_HEARTBEAT_AGE)
+        .into_iter();
+    let senders = heartbeats.filter_map(|heartbeat| heartbeat.introduction.sender);
+    let live_nodes: Vec<Sender> = senders.chain([node.sender()]).collect();
+    let members = members.into_iter().map(|member| {
+        let state = member_state(&member, &live_nodes);
+        (member.cluster_addr, state)
+    });
+    format_message(&members.collect::<Vec<_>>())
+}
+
+fn member_state(member: &Member, live_nodes: &[Sender]) -> MemberState {
+    let mut live_nodes = live_nodes.iter();
+    match live_nodes.find(|sender| sender.cluster_addr == member.cluster_addr) {
+        None => MemberState::Unreachable,
+        Some(sender) if [0, member.raft_id].contains(&sender.raft_id) => MemberState::Reachable,
+        Some(_) if member.raft_id == 0 => MemberState::Reachable,
+        Some(_) => MemberState::RaftLogLost,
+    }
+}
+
+fn format_message(members: &[(String, MemberState)]) -> String {
+    let addresses_in = |expected| -> Vec<&str> {
+        let matching = members.iter().filter(|(_, state)| *state == expected);
+        matching.map(|(address, _)| address.as_str()).collect()
+    };
+    let (unreachable, log_lost) = (
+        addresses_in(MemberState::Unreachable),
+        addresses_in(MemberState::RaftLogLost),
+    );
+    let mut details = Vec::new();
+    match unreachable.as_slice() {
+        [] => {}
+        [address] => details.push(format!("{address} does not")),
+        addresses => details.push(format!("{} do not", addresses.join(", "))),
+    }
+    if !log_lost.is_empty() {
+        details.push(format!("Raft log lost on {}", log_lost.join(", ")));
+    }
+    let details = match details.is_empty() {
+        true => String::new(),
+        false => format!(" ({})", details.join("; ")),
+    };
+    let total = members.len();
+    let reachable_count = total - unreachable.len() - log_lost.len();
+    let verb = if reachable_count == 1 {
+        "responds"
+    } else {
+        "respond"
+    };
+    // A leader could readmit nodes that lost their log, but its election needs a majority of members that still have
+    // one.
+    let remedy = match 2 * (total - log_lost.len()) > total {
+        true => "",
+        false => {
+            "; too many Raft logs are lost to elect one: run hyperbytedb-replicator --force-new-cluster on a node \
+             that has all data (docs/clustering.md)"
+        }
+    };
+    format!(
+        "no leader: {reachable_count} of {total} members {verb}{details}{remedy}; writes and queries continue"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message_for(members: &[(&str, MemberState)]) -> String {
+        let members = members.iter();
+        let members: Vec<_> = members
+            .map(|(address, state)| (address.to_string(), *state))
+            .collect();
+        format_message(&members)
+    }
+
+    #[test]
+    fn message_names_unreachable_members_and_lost_logs() {
+        use MemberState::{RaftLogLost, Reachable, Unreachable};
+        assert_eq!(
+            message_for(&[("a", Reachable), ("b", Unreachable), ("c", Unreachable)]),
+            "no leader: 1 of 3 members responds (b, c do not); writes and queries continue"
+        );
+        let one_of_three = message_for(&[("a", Reachable), ("b", Reachable), ("c", RaftLogLost)]);
+        assert!(one_of_three.contains("2 of 3 members respond (Raft log lost on c);"));
+        let one_of_two = message_for(&[("a", Reachable), ("b", RaftLogLost)]);
+        assert!(
+            one_of_two.contains("1 of 2 members responds"),
+            "{one_of_two}"
+        );
+        assert!(one_of_two.contains("--force-new-cluster"), "{one_of_two}");
+    }
+
+    #[test]
+    fn different_raft_id_at_member_address_means_lost_log() {
+        let member = |raft_id| Member {
+            raft_id,
+            cluster_addr: "a".into(),
+            ..Member::default()
+        };
+        let live_nodes = |raft_id| {
+            [Sender {
+                raft_id,
+                cluster_addr: "a".into(),
+                ..Sender::default()
+            }]
+        };
+        assert_eq!(member_state(&member(7), &[]), MemberState::Unreachable);
+        assert_eq!(
+            member_state(&member(7), &live_nodes(7)),
+            MemberState::Reachable
+        );
+        assert_eq!(
+            member_state(&member(7), &live_nodes(0)),
+            MemberState::Reachable,
+            "it is still starting"
+        );
+        assert_eq!(
+            member_state(&member(0), &live_nodes(7)),
+            MemberState::Reachable
+        );
+        assert_eq!(
+            member_state(&member(7), &live_nodes(8)),
+            MemberState::RaftLogLost
+        );
+    }
+}

@@ -1,0 +1,127 @@
+//! The positions of peers, saved for a restart. They need not be current, because peers skip entries that they already
+//! have.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use proto::LogId;
+use serde::{Deserialize, Serialize};
+
+use crate::replication::state::PeerCursor;
+
+/// The saved cursor of a peer.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedCursor {
+    #[serde(rename = "answered")]
+    pub confirmed: u64,
+    #[serde(default)]
+    #[serde(rename = "seen")]
+    pub scanned_through: u64,
+    #[serde(default)]
+    #[serde(rename = "owes_gap")]
+    pub has_pending_gap: bool,
+    #[serde(default)]
+    pub gap_end: u64,
+    #[serde(default)]
+    pub dropped_through: u64,
+}
+
+/// Cursors by WAL id (16 hexadecimal digits) and peer.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CursorFile {
+    #[serde(rename = "logs")]
+    pub wals: BTreeMap<String, BTreeMap<String, SavedCursor>>,
+}
+
+impl CursorFile {
+    fn path(directory: &Path) -> PathBuf {
+        directory.join("cursors.json")
+    }
+
+    /// Reads the cursors. Without them, all entries are sent again.
+    #[must_use]
+    pub fn load(directory: &Path) -> Self {
+        let path = Self::path(directory);
+        match std::fs::read(&path) {
+            Ok(bytes) => serde_json::from_slice(&bytes).unwrap_or_else(|error| {
+                tracing::warn!(path = %path.display(), %error, "the cursor file is corrupt; resending all entries");
+                Self::default()
+            }),
+            Err(error) => {
+                if error.kind() != std::io::ErrorKind::NotFound {
+                    tracing::warn!(path = %path.display(), %error, "cannot read cursors");
+                }
+                Self::default()
+            }
+        }
+    }
+
+    /// Replaces the file.
+    ///
+    /// # Errors
+    /// When the file cannot be written. The old file is kept.
+    pub fn save(&self, directory: &Path) -> std::io::Result<()> {
+        std::fs::create_dir_all(directory)?;
+        let path = Self::path(directory);
+        let temp_path = path.with_extension("new");
+        std::fs::write(&temp_path, serde_json::to_vec(self)?)?;
+        std::fs::rename(temp_path, path)
+    }
+
+    #[must_use]
+    pub fn for_wal(&self, wal_id: LogId) -> BTreeMap<String, SavedCursor> {
+        self.wals
+            .get(&wal_id.to_string())
+            .cloned()
+            .unwrap_or_default()
+    }
+}
+
+impl From<&PeerCursor> for SavedCursor {
+    fn from(cursor: &PeerCursor) -> Self {
+        Self {
+            confirmed: cursor.confirmed,
+            scanned_through: cursor.scanned_through,
+            has_pending_gap: cursor.has_pending_gap,
+            gap_end: cursor.gap_end,
+            dropped_through: cursor.dropped_through,
+        }
+    }
+}
+
+impl From<&SavedCursor> for PeerCursor {
+    fn from(saved: &SavedCursor) -> Self {
+        Self {
+            confirmed: saved.confirmed,
+            scanned_through: saved.scanned_through,
+            has_pending_gap: saved.has_pending_gap,
+            gap_end: saved.gap_end,
+            dropped_through: saved.dropped_through,
+            ..Self::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cursors_round_trip_and_reset_when_corrupt() {
+        let directory = tempfile::tempdir().unwrap();
+        assert_eq!(CursorFile::load(directory.path()), CursorFile::default());
+        let mut cursors = CursorFile::default();
+        let saved = SavedCursor {
+            confirmed: 7,
+            ..SavedCursor::default()
+        };
+        let peer_cursors = BTreeMap::from([("a:1".to_string(), saved)]);
+        cursors.wals.insert(LogId(1).to_string(), peer_cursors);
+        cursors.save(directory.path()).unwrap();
+        let loaded = CursorFile::load(directory.path());
+        assert_eq!(loaded, cursors);
+        assert_eq!(loaded.for_wal(LogId(1))["a:1"].confirmed, 7);
+        std::fs::write(directory.path().join("cursors.json"), "{").unwrap();
+        assert_eq!(CursorFile::load(directory.path()), CursorFile::default());
+    }
+}

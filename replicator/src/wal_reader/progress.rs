@@ -1,0 +1,120 @@
+//! Reports replication progress to the database.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use proto::v1::{Clock, PeerProgress, ProgressUpdate, Role};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::node::Node;
+use crate::replication::shared::SharedQueue;
+use crate::replication::state::PeerCursor;
+
+/// Longest interval between updates, so that leases and clocks do not expire.
+const MAX_UPDATE_INTERVAL: Duration = Duration::from_millis(250);
+/// Shortest interval between updates. Quorum writes wait for them.
+const MIN_UPDATE_INTERVAL: Duration = Duration::from_millis(1);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Sends updates. Never returns.
+pub async fn run(node: Arc<Node>, queue: Arc<SharedQueue>, consumed_bytes: Arc<AtomicU64>) {
+    loop {
+        let (updates, receiver) = mpsc::channel(1);
+        let stream = ReceiverStream::new(receiver);
+        let send_updates = async {
+            let mut changes = queue.subscribe();
+            let mut last_runs = node.last_runs.subscribe();
+            last_runs.mark_changed();
+            loop {
+                let mut update = build_update(&node, &queue, &consumed_bytes);
+                // Updates are frequent, so the list is sent only after a change.
+                if last_runs.has_changed().unwrap_or(false) {
+                    update.last_runs = last_runs.borrow_and_update().list();
+                }
+                if updates.send(update).await.is_err() {
+                    return;
+                }
+                let _timeout = tokio::time::timeout(MAX_UPDATE_INTERVAL, changes.changed()).await;
+                tokio::time::sleep(MIN_UPDATE_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            result = node.database.report_progress(stream) => {
+                if let Err(error) = result {
+                    tracing::debug!(%error, "cannot report replication progress to the database");
+                }
+            }
+            () = send_updates => {}
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) -> ProgressUpdate {
+    let peer_timeout = node.peer_timeout();
+    let cursors = queue.read(|queue| queue.peers().clone());
+    let acknowledged = queue.acknowledged.load(Ordering::Acquire);
+    let peer_progress = |(address, cursor): (String, PeerCursor)| {
+        let state = node.replication.pipeline(&address);
+        let heartbeat = node.directory.last_heartbeat(&address);
+        let sender = heartbeat
+            .as_ref()
+            .and_then(|heartbeat| heartbeat.introduction.sender.clone());
+        let choose_id = |heartbeat_id: Option<u64>, response_id: u64| match response_id {
+            0 => heartbeat_id.unwrap_or(0),
+            response_id => response_id,
+        };
+        let (node_id, db_id) = state.map_or((0, 0), |state| {
+            (
+                state.node_id.load(Ordering::Relaxed),
+                state.db_id.load(Ordering::Relaxed),
+            )
+        });
+        let node_id = choose_id(sender.as_ref().map(|sender| sender.node_id.into()), node_id);
+        PeerProgress {
+            node_id: u32::try_from(node_id).unwrap_or(0),
+            db_id: choose_id(sender.as_ref().map(|sender| sender.db_id), db_id),
+            position: cursor.confirmed,
+            gap_end: match cursor.has_pending_gap {
+                // A gap that the peer was not told about yet.
+                true => cursor.confirmed,
+                false => cursor.gap_end,
+            },
+            dropped_through: cursor.dropped_through,
+            alive: heartbeat
+                .is_some_and(|heartbeat| heartbeat.received_at.elapsed() <= peer_timeout),
+            cluster_addr: address,
+        }
+    };
+    let raft = node.raft.view.borrow();
+    let members = match raft.members.len() {
+        0 => node.seeds.addresses.len(),
+        members => members,
+    };
+    ProgressUpdate {
+        log_id: queue.wal_id.0,
+        acknowledged,
+        consumed: consumed_bytes.load(Ordering::Relaxed),
+        peers: cursors
+            .into_iter()
+            .map(peer_progress)
+            .take(proto::limits::MAX_MEMBERS)
+            .collect(),
+        members: u32::try_from(members).unwrap_or(u32::MAX),
+        clock: node.directory.is_time_known().then(|| Clock {
+            offset_ms: node.directory.cluster_offset_ms(),
+            bound_ms: node.config.cluster.max_clock_skew_ms,
+            now_ns: node.directory.cluster_now_ns(),
+        }),
+        role: Some(Role {
+            leads: raft.lease_ms > 0,
+            lease_ms: raft.lease_ms,
+            term: raft.term,
+        }),
+        last_runs: Vec::new(),
+        synced_percent: node.sessions.percent(),
+        put_out: node.removal_message.lock().clone().unwrap_or_default(),
+    }
+}

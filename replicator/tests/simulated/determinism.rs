@@ -1,0 +1,20 @@
+//! Controls the random numbers and clocks of whole threads, libraries included, so that a seed always leads to the same
+//! run.
+
+use std::thread;
+
+use mad_turmoil::rand::set_rng;
+use mad_turmoil::time::SimClocksGuard;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+/// Runs a function on a separate thread, where the seed determines the random numbers of hash maps and libraries. Works
+/// once per process. Passes on a panic of the function.
+pub fn run_seeded<T: Send + 'static>(
+    seed: u64,
+    run: impl FnOnce() -> T + Send + 'static,
+) -> thread::Result<T> {
+    let _simulated = SimClocksGuard::init();
+    set_rng(StdRng::seed_from_u64(seed));
+    thread::spawn(run).join()
+}

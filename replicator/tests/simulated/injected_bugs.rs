@@ -1,0 +1,161 @@
+//! Deliberate faults, first of all disks that report writes which they have not done. The simulation must detect them,
+//! or it proves nothing.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::RwLock;
+use proto::LogId;
+use proto::frame::Frame;
+use replicator::hints::{HintError, HintStore, HintedWal, MemoryHintStore};
+use replicator::raft::disk::{DiskBatch, KeyValue, MemoryDisk, RaftDisk};
+use replicator::replication::state::HintRange;
+
+/// A deliberate fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum InjectedBug {
+    None,
+    /// Hints are acknowledged but not on disk.
+    Hints,
+    /// The Raft log and its votes are acknowledged but not on disk.
+    Raft,
+    /// Databases report a watermark ahead of the entries that they have.
+    Watermarks,
+    /// Deletes remove newer values, too.
+    Deletes,
+    /// Tombstones are purged at once, while values that they hide may still arrive.
+    Purges,
+    /// Of equally new values, the last one to arrive wins.
+    Ties,
+    /// A replicator that has lost its disk keeps its Raft identity.
+    Identity,
+    /// Databases trust their wall clocks.
+    Clocks,
+}
+
+impl InjectedBug {
+    pub const ALL: [Self; 9] = [
+        Self::None,
+        Self::Hints,
+        Self::Raft,
+        Self::Watermarks,
+        Self::Deletes,
+        Self::Purges,
+        Self::Ties,
+        Self::Identity,
+        Self::Clocks,
+    ];
+}
+
+/// One out of this many writes is lost.
+const LOSS_PERIOD: u64 = 4;
+
+/// The hint log of a node.
+pub struct SimulatedHintStore {
+    inner: RwLock<MemoryHintStore>,
+    drops_writes: bool,
+    writes: AtomicU64,
+}
+
+impl SimulatedHintStore {
+    pub fn new(bug: InjectedBug) -> Self {
+        Self {
+            inner: RwLock::default(),
+            drops_writes: bug == InjectedBug::Hints,
+            writes: AtomicU64::new(0),
+        }
+    }
+
+    /// Replaces the disk with an empty one.
+    pub fn wipe(&self) {
+        *self.inner.write() = MemoryHintStore::default();
+    }
+}
+
+impl HintStore for SimulatedHintStore {
+    fn wals(&self) -> Result<Vec<HintedWal>, HintError> {
+        self.inner.read().wals()
+    }
+
+    fn append(&self, wal_id: LogId, range: HintRange, frames: &[Frame]) -> Result<(), HintError> {
+        let number = self.writes.fetch_add(1, Ordering::Relaxed);
+        let frames = match self.drops_writes && number % LOSS_PERIOD == 1 {
+            true => &[],
+            false => frames,
+        };
+        self.inner.read().append(wal_id, range, frames)
+    }
+
+    fn read(&self, wal_id: LogId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError> {
+        self.inner.read().read(wal_id, after, max_bytes)
+    }
+
+    fn truncate(&self, wal_id: LogId, through: u64, remove_all: bool) -> Result<(), HintError> {
+        self.inner.read().truncate(wal_id, through, remove_all)
+    }
+
+    fn size_bytes(&self) -> u64 {
+        self.inner.read().size_bytes()
+    }
+}
+
+/// The disk of the Raft log: the content that processes see, and the content that survives a crash.
+pub struct SimulatedRaftDisk {
+    visible: RwLock<MemoryDisk>,
+    durable: RwLock<MemoryDisk>,
+    drops_writes: bool,
+    writes: AtomicU64,
+}
+
+impl SimulatedRaftDisk {
+    pub fn new(bug: InjectedBug) -> Self {
+        Self {
+            visible: RwLock::default(),
+            durable: RwLock::default(),
+            drops_writes: bug == InjectedBug::Raft,
+            writes: AtomicU64::new(0),
+        }
+    }
+
+    /// Drops the content that did not survive the crash of the process.
+    pub fn restart(&self) {
+        let visible = MemoryDisk::default();
+        let puts = self.durable.read().scan(&[], &[0xff; 17]).unwrap();
+        visible
+            .write(DiskBatch {
+                puts,
+                delete_range: None,
+            })
+            .unwrap();
+        *self.visible.write() = visible;
+    }
+
+    /// Replaces the disk with an empty one.
+    pub fn wipe(&self) {
+        *self.durable.write() = MemoryDisk::default();
+    }
+}
+
+impl RaftDisk for SimulatedRaftDisk {
+    fn write(&self, batch: DiskBatch) -> Result<(), String> {
+        let number = self.writes.fetch_add(1, Ordering::Relaxed);
+        if !self.drops_writes || number % LOSS_PERIOD != 1 {
+            let (puts, delete_range) = (batch.puts.clone(), batch.delete_range.clone());
+            self.durable
+                .read()
+                .write(DiskBatch { puts, delete_range })?;
+        }
+        self.visible.read().write(batch)
+    }
+
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, String> {
+        self.visible.read().get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8]) -> Result<Vec<KeyValue>, String> {
+        self.visible.read().scan(from, to)
+    }
+
+    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<KeyValue>, String> {
+        self.visible.read().last(from, to)
+    }
+}
