@@ -243,9 +243,10 @@ async fn main() {
         let kinds = kinds();
         let (_, _, request) = kinds.iter().find(|(name, ..)| *name == kind).unwrap();
         for n in 0..count {
-            match layered {
-                true => time(&whole, request(n).map(Full::new)).await,
-                false => time(&routes, request(n)).await,
+            if layered {
+                time(&whole, request(n).map(Full::new)).await
+            } else {
+                time(&routes, request(n)).await
             };
         }
         return;

@@ -262,9 +262,10 @@ fn bind_server(config: &Config) -> Result<Server, AppError> {
         Err(_) => Err(io::ErrorKind::InvalidInput.into()),
     };
     let tcp = listener.map_err(|error| AppError::Listen { address, error })?;
-    let unix = match server_config.unix_socket_enabled {
-        true => Some(bind_unix_socket(&server_config.unix_socket_path)?),
-        false => None,
+    let unix = if server_config.unix_socket_enabled {
+        Some(bind_unix_socket(&server_config.unix_socket_path)?)
+    } else {
+        None
     };
     Ok(Server::new(Listeners { tcp, unix }, &settings)?)
 }

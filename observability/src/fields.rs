@@ -122,9 +122,10 @@ mod tests {
             .with_ansi(false)
             .without_time()
             .with_writer(log.clone());
-        let subscriber: Box<dyn tracing::Subscriber + Send + Sync> = match plain {
-            true => Box::new(Registry::default().with(layer.fmt_fields(PlainFields))),
-            false => Box::new(Registry::default().with(layer)),
+        let subscriber: Box<dyn tracing::Subscriber + Send + Sync> = if plain {
+            Box::new(Registry::default().with(layer.fmt_fields(PlainFields)))
+        } else {
+            Box::new(Registry::default().with(layer))
         };
         tracing::subscriber::with_default(subscriber, || {
             let forged = "a\" path=\"/b";

@@ -167,9 +167,10 @@ fn decompress(body: &[u8], max_bytes: usize) -> Result<Bytes, FrameError> {
         .take(max_bytes as u64 + 1)
         .read_to_end(&mut plain)
         .map_err(to_error)?;
-    match plain.len() > max_bytes {
-        true => Err(FrameError::TooLong(max_bytes)),
-        false => Ok(plain.into()),
+    if plain.len() > max_bytes {
+        Err(FrameError::TooLong(max_bytes))
+    } else {
+        Ok(plain.into())
     }
 }
 

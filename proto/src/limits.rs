@@ -43,11 +43,12 @@ pub trait CheckLimits {
 }
 
 fn check_limit(label: &str, count: usize, max: usize) -> Result<(), ClusterError> {
-    match count <= max {
-        true => Ok(()),
-        false => Err(malformed(format!(
+    if count <= max {
+        Ok(())
+    } else {
+        Err(malformed(format!(
             "{label}: {count} exceeds the limit of {max}"
-        ))),
+        )))
     }
 }
 
@@ -153,12 +154,13 @@ impl CheckLimits for v1::Introduction {
 impl CheckLimits for v1::Sender {
     fn check(&self) -> Result<(), ClusterError> {
         check_optional_id("cluster_id", &self.cluster_id)?;
-        match (1..=crate::ids::MAX_NODE_ID).contains(&self.node_id) {
-            true => Ok(()),
-            false => Err(malformed(format!(
+        if (1..=crate::ids::MAX_NODE_ID).contains(&self.node_id) {
+            Ok(())
+        } else {
+            Err(malformed(format!(
                 "node_id: {} is out of range",
                 self.node_id
-            ))),
+            )))
         }
     }
 }

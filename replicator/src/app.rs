@@ -255,9 +255,10 @@ fn build_node(
     (sockets, tls): (Arc<dyn Sockets>, SharedTls),
     (random, clock): (Arc<dyn Random>, Arc<dyn NodeClock>),
 ) -> Arc<Node> {
-    let scheme = match config.server.tls_enabled {
-        true => Scheme::Https,
-        false => Scheme::Http,
+    let scheme = if config.server.tls_enabled {
+        Scheme::Https
+    } else {
+        Scheme::Http
     };
     let peers = parse_peers(&config.cluster.peers, config.server.tls_enabled);
     let directory = PeerDirectory::new(

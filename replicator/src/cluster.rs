@@ -148,9 +148,10 @@ async fn publish_raft_view(node: Arc<Node>, raft: Raft) {
                 leader,
                 leader_addr,
                 is_leader,
-                lease_ms: match may_run_queries {
-                    true => lease_ms.saturating_sub(since_quorum_ack_ms),
-                    false => 0,
+                lease_ms: if may_run_queries {
+                    lease_ms.saturating_sub(since_quorum_ack_ms)
+                } else {
+                    0
                 },
                 membership_index: membership_log_id.map_or(0, |log_id| log_id.index + 1),
                 applied_index: current.last_applied.map_or(0, |log_id| log_id.index + 1),

@@ -91,9 +91,10 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
             "cluster.enabled: is false; a standalone node does not need a replicator".to_string(),
         );
     }
-    match errors.is_empty() {
-        true => Ok(config),
-        false => Err(ConfigError(errors)),
+    if errors.is_empty() {
+        Ok(config)
+    } else {
+        Err(ConfigError(errors))
     }
 }
 

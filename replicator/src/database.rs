@@ -189,9 +189,10 @@ impl LocalDatabase {
             }
         }
         let header = header.ok_or_else(|| malformed("the database's snapshot has no header"))?;
-        match header.bytes == data.len() as u64 {
-            true => Ok((header, data.into())),
-            false => Err(malformed("the database's snapshot is incomplete")),
+        if header.bytes == data.len() as u64 {
+            Ok((header, data.into()))
+        } else {
+            Err(malformed("the database's snapshot is incomplete"))
         }
     }
 

@@ -41,9 +41,10 @@ pub async fn run(node: Arc<Node>) {
             }
         }
         let is_formed = !node.cluster_id().is_empty();
-        let interval = match is_formed {
-            true => Duration::from_secs(node.config.cluster.heartbeat_interval_secs),
-            false => BOOTSTRAP_INTERVAL,
+        let interval = if is_formed {
+            Duration::from_secs(node.config.cluster.heartbeat_interval_secs)
+        } else {
+            BOOTSTRAP_INTERVAL
         };
         tokio::time::sleep(interval).await;
         while let Some(result) = tasks.try_join_next() {

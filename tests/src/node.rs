@@ -91,9 +91,10 @@ impl Sandbox {
         let is_secured = |(section, key, value): &(String, String, String)| {
             (section.as_str(), key.as_str(), value.as_str()) == ("server", "tls_enabled", "true")
         };
-        match self.settings.iter().any(is_secured) {
-            true => "https",
-            false => "http",
+        if self.settings.iter().any(is_secured) {
+            "https"
+        } else {
+            "http"
         }
     }
 

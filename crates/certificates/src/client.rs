@@ -57,9 +57,10 @@ impl ClientTlsFiles {
         identity: Option<ClientIdentity>,
     ) -> Result<ClientConfig, TlsError> {
         let path = self.paths().into_iter().next().unwrap_or_default();
-        let mut trusted = match path.as_os_str().is_empty() {
-            true => Vec::new(),
-            false => contents.certificates(&path)?,
+        let mut trusted = if path.as_os_str().is_empty() {
+            Vec::new()
+        } else {
+            contents.certificates(&path)?
         };
         if let Some((chain, _)) = identity.as_ref().filter(|_| self.authorities.is_none()) {
             trusted.extend(chain.iter().cloned());

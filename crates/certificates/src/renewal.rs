@@ -127,9 +127,12 @@ impl<T: Clone + Send + Sync + 'static> Reloadable<T> {
                 () = tokio::time::sleep(POLL_INTERVAL) => false,
             };
             let this = self.clone();
-            let task = tokio::task::spawn_blocking(move || match is_hangup {
-                true => this.reload(),
-                false => this.reload_if_changed(),
+            let task = tokio::task::spawn_blocking(move || {
+                if is_hangup {
+                    this.reload()
+                } else {
+                    this.reload_if_changed()
+                }
             });
             if let Err(error) = task.await {
                 tracing::error!(%error, "cannot check the certificate files for changes");

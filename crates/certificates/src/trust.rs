@@ -24,13 +24,11 @@ pub fn server_verifier(
     let mut roots = RootCertStore::empty();
     // Certificates that are not authorities can still match directly.
     roots.add_parsable_certificates(trusted.iter().cloned());
-    let chain_verifier = match roots.is_empty() {
-        true => None,
-        false => {
-            let builder =
-                WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
-            Some(builder.build()?)
-        }
+    let chain_verifier = if roots.is_empty() {
+        None
+    } else {
+        let builder = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
+        Some(builder.build()?)
     };
     Ok(Arc::new(TrustVerifier {
         trusted,

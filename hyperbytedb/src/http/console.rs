@@ -56,9 +56,10 @@ pub fn page(request_headers: &HeaderMap, is_enabled: bool) -> Result<HttpRespons
         (false, true) => ResponseBody::from(page.gzipped.clone()),
         (false, false) => ResponseBody::from(Bytes::from_static(PAGE.as_bytes())),
     };
-    let status = match is_cached {
-        true => StatusCode::NOT_MODIFIED,
-        false => StatusCode::OK,
+    let status = if is_cached {
+        StatusCode::NOT_MODIFIED
+    } else {
+        StatusCode::OK
     };
     let mut response = respond(status, "text/html; charset=utf-8", body);
     let headers = response.headers_mut();

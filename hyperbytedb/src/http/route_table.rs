@@ -150,9 +150,10 @@ impl Route {
     /// When the route does not support this method.
     pub fn check_method(&self, method: &Method) -> Result<(), HttpError> {
         let mut allowed = self.methods.split(", ");
-        match allowed.any(|name| name == method.as_str()) {
-            true => Ok(()),
-            false => Err(HttpError::MethodNotAllowed(self.methods)),
+        if allowed.any(|name| name == method.as_str()) {
+            Ok(())
+        } else {
+            Err(HttpError::MethodNotAllowed(self.methods))
         }
     }
 }

@@ -105,9 +105,10 @@ pub fn parse_peers(text: &str, tls_enabled: bool) -> Result<Vec<PeerAddress>, Ve
             Err(error) => errors.push(error),
         }
     }
-    match errors.is_empty() {
-        true => Ok(peers),
-        false => Err(errors),
+    if errors.is_empty() {
+        Ok(peers)
+    } else {
+        Err(errors)
     }
 }
 

@@ -54,12 +54,13 @@ async fn fetch_digests(
 
 /// Fails if the responses are from different schema versions, because deletes may hide other values there.
 fn check_schema_index(expected: u64, actual: u64) -> Result<(), ClusterError> {
-    match expected == actual {
-        true => Ok(()),
-        false => Err(ClusterError::new(
+    if expected == actual {
+        Ok(())
+    } else {
+        Err(ClusterError::new(
             ErrorCode::NotReady,
             format!("schema index mismatch: expected {expected}, got {actual}"),
-        )),
+        ))
     }
 }
 

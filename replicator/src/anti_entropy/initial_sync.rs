@@ -64,19 +64,19 @@ impl InitialSync {
         let is_missing = |address: &&String| !self.synced_from.contains_key(*address);
         let missing = other_members.iter().filter(is_missing).map(String::as_str);
         let missing: Vec<&str> = missing.collect();
-        match !other_members.is_empty() && (has_complete_source || missing.is_empty()) {
-            true => SyncStep::Finish,
-            false => SyncStep::Wait(format!("no heartbeat from {}", missing.join(", "))),
+        if !other_members.is_empty() && (has_complete_source || missing.is_empty()) {
+            SyncStep::Finish
+        } else {
+            SyncStep::Wait(format!("no heartbeat from {}", missing.join(", ")))
         }
     }
 
     /// Records whether a member has delivered all its data.
     pub fn record_attempt(&mut self, peer: &str, was_complete: bool, succeeded: bool) {
-        match succeeded {
-            true => {
-                self.synced_from.insert(peer.to_string(), was_complete);
-            }
-            false => *self.failure_counts.entry(peer.to_string()).or_default() += 1,
+        if succeeded {
+            self.synced_from.insert(peer.to_string(), was_complete);
+        } else {
+            *self.failure_counts.entry(peer.to_string()).or_default() += 1
         }
     }
 }

@@ -69,9 +69,10 @@ pub fn pair_tables(
         });
         // Hours in which points expire may differ for a while, but their remaining points count when everything is
         // compared.
-        let from_hour = match include_busy {
-            true => table.from_hour.saturating_sub(EXPIRY_MARGIN_HOURS),
-            false => table.from_hour,
+        let from_hour = if include_busy {
+            table.from_hour.saturating_sub(EXPIRY_MARGIN_HOURS)
+        } else {
+            table.from_hour
         };
         pair.from_hour = pair.from_hour.max(from_hour);
         if !include_busy {

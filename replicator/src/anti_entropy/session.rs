@@ -59,9 +59,10 @@ impl<'a> RepairSession<'a> {
             local_replica,
             peer_replica,
             schema_index: local.schema_index,
-            rate_limit: match is_syncing {
-                true => 0,
-                false => node.config.cluster.anti_entropy_rate_kb << 10,
+            rate_limit: if is_syncing {
+                0
+            } else {
+                node.config.cluster.anti_entropy_rate_kb << 10
             },
             report: SessionReport::default(),
             progress: (0, 0),

@@ -195,14 +195,16 @@ impl HintStore for RocksHintStore {
         batch.delete_range(from, to);
         let mut updated = previous;
         updated.range.from = previous.range.from.max(through);
-        match remove_all {
-            true => batch.delete(metadata_key(wal_id)),
-            false => batch.put(metadata_key(wal_id), encode_metadata(&updated)),
+        if remove_all {
+            batch.delete(metadata_key(wal_id))
+        } else {
+            batch.put(metadata_key(wal_id), encode_metadata(&updated))
         }
         self.write(batch)?;
-        match remove_all {
-            true => wals.remove(&wal_id),
-            false => wals.insert(wal_id, updated),
+        if remove_all {
+            wals.remove(&wal_id)
+        } else {
+            wals.insert(wal_id, updated)
         };
         // Whole files are deleted at once. RocksDB removes the rest during compaction.
         self.db

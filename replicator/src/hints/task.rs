@@ -156,9 +156,12 @@ impl HintTask {
         let store = self.store.clone();
         let Some(hint_range) = self.queue.read(|queue| queue.hint_range()) else {
             // Other WALs may still have hints.
-            let bytes = run_blocking(move || match store.wals()?.is_empty() {
-                true => Ok(0),
-                false => Ok(store.size_bytes()),
+            let bytes = run_blocking(move || {
+                if store.wals()?.is_empty() {
+                    Ok(0)
+                } else {
+                    Ok(store.size_bytes())
+                }
             })
             .await?;
             self.state.bytes.store(bytes, Ordering::Relaxed);

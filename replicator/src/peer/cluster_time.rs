@@ -106,14 +106,15 @@ fn estimate_time(
     let nearest = offsets.iter().copied().min_by_key(distance);
     let nearest = nearest.unwrap_or(previous.offset_ns);
     let since = previous.suspect_since.unwrap_or(monotonic_ns);
-    match distance(&nearest) > JUMP_THRESHOLD_NS
+    if distance(&nearest) > JUMP_THRESHOLD_NS
         && monotonic_ns.saturating_sub(since) < SUSPECT_PERIOD_NS
     {
-        true => TimeEstimate {
+        TimeEstimate {
             suspect_since: Some(since),
             ..previous
-        },
-        false => trust(nearest),
+        }
+    } else {
+        trust(nearest)
     }
 }
 

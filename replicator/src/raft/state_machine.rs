@@ -148,12 +148,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             };
             let results = retry_forever("applying a change", || async {
                 let results = self.database.apply(request.clone()).await?;
-                match results.len() == count {
-                    true => Ok(results),
-                    false => Err(ClusterError::new(
+                if results.len() == count {
+                    Ok(results)
+                } else {
+                    Err(ClusterError::new(
                         ErrorCode::Malformed,
                         "the database returned the wrong number of results",
-                    )),
+                    ))
                 }
             })
             .await;
@@ -225,11 +226,12 @@ fn split_snapshot(bytes: &[u8]) -> std::result::Result<(SnapshotHeader, &[u8]), 
     let header = SnapshotHeader::decode_length_delimited(&mut rest).map_err(|error| {
         ClusterError::new(ErrorCode::Malformed, format!("invalid snapshot: {error}"))
     })?;
-    match header.bytes == rest.len() as u64 {
-        true => Ok((header, rest)),
-        false => Err(ClusterError::new(
+    if header.bytes == rest.len() as u64 {
+        Ok((header, rest))
+    } else {
+        Err(ClusterError::new(
             ErrorCode::Malformed,
             "the snapshot is incomplete",
-        )),
+        ))
     }
 }

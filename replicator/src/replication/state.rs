@@ -332,9 +332,10 @@ impl ReplicationQueue {
     pub fn reset_cursor(&mut self, peer: &str, watermark: u64) -> bool {
         let lowest = self.lowest_available();
         if let Some(cursor) = self.peers.get_mut(peer) {
-            cursor.scanned_through = match watermark < cursor.confirmed {
-                true => watermark,
-                false => cursor.scanned_through.max(watermark),
+            cursor.scanned_through = if watermark < cursor.confirmed {
+                watermark
+            } else {
+                cursor.scanned_through.max(watermark)
             };
             cursor.confirmed = watermark;
             cursor.has_pending_gap = false;
@@ -368,9 +369,10 @@ impl ReplicationQueue {
             return range.through;
         }
         let has_no_backlog = first_above(&self.ring, position) == self.ring.len();
-        match has_no_backlog && position >= self.floor {
-            true => self.read_through.max(position),
-            false => position,
+        if has_no_backlog && position >= self.floor {
+            self.read_through.max(position)
+        } else {
+            position
         }
     }
 
@@ -445,9 +447,10 @@ impl EntryBatch {
     }
 
     fn into_step(self) -> PipelineStep {
-        match self.frames.is_empty() && !self.declares_gap {
-            true => PipelineStep::Wait,
-            false => PipelineStep::Send(self),
+        if self.frames.is_empty() && !self.declares_gap {
+            PipelineStep::Wait
+        } else {
+            PipelineStep::Send(self)
         }
     }
 }

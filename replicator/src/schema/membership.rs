@@ -70,9 +70,10 @@ pub async fn change_members(
         Some(address) => wait_for_heartbeat(node, &address).await,
         None => true,
     };
-    let node_id_at = |address: &str| match address == node.address() {
-        true => node.config.cluster.node_id,
-        false => {
+    let node_id_at = |address: &str| {
+        if address == node.address() {
+            node.config.cluster.node_id
+        } else {
             let heartbeat = node.directory.last_heartbeat(address);
             let sender = heartbeat.and_then(|heartbeat| heartbeat.introduction.sender);
             sender.map_or(0, |sender| sender.node_id)
@@ -201,12 +202,12 @@ fn find_by_id(node: &Node, node_id: u32) -> Option<Sender> {
 /// The member at an address, unless it is known to have another id. It may not have sent a heartbeat since this
 /// process started.
 fn find_by_address(node: &Node, node_id: u32, address: &str) -> Option<Sender> {
-    let known_sender = match address == node.address() {
-        true => Some(node.sender()),
-        false => node
-            .directory
+    let known_sender = if address == node.address() {
+        Some(node.sender())
+    } else {
+        node.directory
             .last_heartbeat(address)
-            .and_then(|heartbeat| heartbeat.introduction.sender),
+            .and_then(|heartbeat| heartbeat.introduction.sender)
     };
     if let Some(sender) = known_sender {
         return (sender.node_id == node_id).then_some(sender);
@@ -256,14 +257,15 @@ fn plan_removal(node: &Node, node_id: u32, address: &str) -> Result<SetMembers, 
     let mut senders = heartbeats.filter_map(|heartbeat| heartbeat.introduction.sender);
     let has_moved = senders
         .any(|sender| sender.db_id == removed.db_id && sender.cluster_addr != removed.cluster_addr);
-    let removed = match has_moved {
-        true => address_removal(node_id, removed.cluster_addr),
-        false => RemovedMember {
+    let removed = if has_moved {
+        address_removal(node_id, removed.cluster_addr)
+    } else {
+        RemovedMember {
             raft_id: member.map_or(removed.raft_id, |member| member.raft_id),
             db_id: removed.db_id,
             node_id,
             cluster_addr: removed.cluster_addr,
-        },
+        }
     };
     Ok(SetMembers {
         add: Vec::new(),

@@ -71,9 +71,10 @@ fn format_message(members: &[(String, MemberState)]) -> String {
     if !log_lost.is_empty() {
         details.push(format!("Raft log lost on {}", log_lost.join(", ")));
     }
-    let details = match details.is_empty() {
-        true => String::new(),
-        false => format!(" ({})", details.join("; ")),
+    let details = if details.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", details.join("; "))
     };
     let total = members.len();
     let reachable_count = total - unreachable.len() - log_lost.len();
@@ -84,12 +85,11 @@ fn format_message(members: &[(String, MemberState)]) -> String {
     };
     // A leader could readmit nodes that lost their log, but its election needs a majority of members that still have
     // one.
-    let remedy = match 2 * (total - log_lost.len()) > total {
-        true => "",
-        false => {
-            "; too many Raft logs are lost to elect one: run hyperbytedb-replicator --force-new-cluster on a node \
+    let remedy = if 2 * (total - log_lost.len()) > total {
+        ""
+    } else {
+        "; too many Raft logs are lost to elect one: run hyperbytedb-replicator --force-new-cluster on a node \
              that has all data (docs/clustering.md)"
-        }
     };
     format!(
         "no leader: {reachable_count} of {total} members {verb}{details}{remedy}; writes and queries continue"

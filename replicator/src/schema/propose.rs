@@ -161,15 +161,16 @@ fn check_version(
     max_skew_ms: u64,
 ) -> Result<(), ClusterError> {
     let ahead_ms = (version >> VERSION_BITS).saturating_sub(now_ms);
-    match ahead_ms <= max_skew_ms.saturating_mul(2) {
-        true => Ok(()),
-        false => Err(ClusterError::new(
+    if ahead_ms <= max_skew_ms.saturating_mul(2) {
+        Ok(())
+    } else {
+        Err(ClusterError::new(
             ErrorCode::ClockWrong,
             format!(
                 "the version of the change from {origin} is {ahead_ms} ms ahead of cluster time: that node's clock is \
                  wrong, or was wrong when the data to delete was written"
             ),
-        )),
+        ))
     }
 }
 

@@ -23,9 +23,10 @@ impl MetricsAccess {
         };
         let database = PeerAddress {
             address: node.address().to_string(),
-            scheme: match node.config.server.tls_enabled {
-                true => Scheme::Https,
-                false => Scheme::Http,
+            scheme: if node.config.server.tls_enabled {
+                Scheme::Https
+            } else {
+                Scheme::Http
             },
         };
         let mut client = PeerClient::new(database, &node.directory);

@@ -306,15 +306,16 @@ impl PeerService {
         self.check_address(sender)?;
         let raft = self.raft()?;
         let local_id = self.node.raft.view.borrow().raft_id;
-        match local_id == target {
-            true => Ok(raft),
-            false => Err(ClusterError::new(
+        if local_id == target {
+            Ok(raft)
+        } else {
+            Err(ClusterError::new(
                 ErrorCode::WrongTarget,
                 format!(
                     "{} has Raft id {local_id:016x}, not {target:016x}",
                     self.node.address()
                 ),
-            )),
+            ))
         }
     }
 
@@ -338,12 +339,13 @@ impl PeerService {
 
     fn raft_if_leader(&self, sender: Option<&Sender>) -> Result<Raft, ClusterError> {
         self.check_sender(sender)?;
-        match self.node.raft.view.borrow().is_leader {
-            true => self.raft(),
-            false => Err(ClusterError::new(
+        if self.node.raft.view.borrow().is_leader {
+            self.raft()
+        } else {
+            Err(ClusterError::new(
                 ErrorCode::NotLeader,
                 format!("{} is not the leader", self.node.address()),
-            )),
+            ))
         }
     }
 }

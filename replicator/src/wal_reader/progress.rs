@@ -77,10 +77,11 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
             node_id: u32::try_from(node_id).unwrap_or(0),
             db_id: choose_id(sender.as_ref().map(|sender| sender.db_id), db_id),
             position: cursor.confirmed,
-            gap_end: match cursor.has_pending_gap {
+            gap_end: if cursor.has_pending_gap {
                 // A gap that the peer was not told about yet.
-                true => cursor.confirmed,
-                false => cursor.gap_end,
+                cursor.confirmed
+            } else {
+                cursor.gap_end
             },
             dropped_through: cursor.dropped_through,
             alive: heartbeat

@@ -68,9 +68,10 @@ impl DatabaseClock {
 
     /// Milliseconds since 1970.
     pub fn now_ms(&self) -> u64 {
-        match self.ignores_cluster_time {
-            true => self.node_clock.now_ms(),
-            false => u64::try_from(self.hybrid.lock().now_ns() / 1_000_000).unwrap_or(0),
+        if self.ignores_cluster_time {
+            self.node_clock.now_ms()
+        } else {
+            u64::try_from(self.hybrid.lock().now_ns() / 1_000_000).unwrap_or(0)
         }
     }
 }

@@ -406,9 +406,10 @@ impl DatabaseModel {
     fn state_response(&self) -> StateResponse {
         let mut disk = self.disk.lock();
         // Like a real database, the model assigns no version before its clock is known to be right.
-        let version = match self.clock.is_time_known() {
-            true => next_version(&mut disk, self.clock.now_ms()),
-            false => 0,
+        let version = if self.clock.is_time_known() {
+            next_version(&mut disk, self.clock.now_ms())
+        } else {
+            0
         };
         let (watermarks, gaps) = match self.observer {
             Some(_) => watermarks_and_gaps(&disk),

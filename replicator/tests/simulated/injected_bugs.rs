@@ -78,9 +78,10 @@ impl HintStore for SimulatedHintStore {
 
     fn append(&self, wal_id: LogId, range: HintRange, frames: &[Frame]) -> Result<(), HintError> {
         let number = self.writes.fetch_add(1, Ordering::Relaxed);
-        let frames = match self.drops_writes && number % LOSS_PERIOD == 1 {
-            true => &[],
-            false => frames,
+        let frames = if self.drops_writes && number % LOSS_PERIOD == 1 {
+            &[]
+        } else {
+            frames
         };
         self.inner.read().append(wal_id, range, frames)
     }

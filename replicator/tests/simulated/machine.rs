@@ -239,18 +239,19 @@ impl Machine {
             return;
         };
         let (node_id, cluster_addr) = (command.index as u32 + 1, address(command.index));
-        let request = match command.is_removal {
-            true => ChangeMembersRequest {
+        let request = if command.is_removal {
+            ChangeMembersRequest {
                 change: Some(change_members_request::Change::Remove(node_id)),
                 remove_addr: cluster_addr,
-            },
-            false => ChangeMembersRequest {
+            }
+        } else {
+            ChangeMembersRequest {
                 change: Some(change_members_request::Change::Add(ListedMember {
                     node_id,
                     cluster_addr,
                 })),
                 ..ChangeMembersRequest::default()
-            },
+            }
         };
         if change_members(node, request).await.is_ok() {
             let mut pending = self.history.command.lock();

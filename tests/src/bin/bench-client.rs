@@ -248,13 +248,12 @@ fn read_response(reader: &mut BufReader<TcpStream>) -> BoxResult<()> {
             }
         }
     }
-    let body = match is_chunked {
-        true => read_chunks(reader)?,
-        false => {
-            let mut body = vec![0; length];
-            reader.read_exact(&mut body)?;
-            body
-        }
+    let body = if is_chunked {
+        read_chunks(reader)?
+    } else {
+        let mut body = vec![0; length];
+        reader.read_exact(&mut body)?;
+        body
     };
     if is_gzip {
         std::io::copy(&mut GzDecoder::new(&body[..]), &mut std::io::sink())?;

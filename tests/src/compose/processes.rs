@@ -173,9 +173,10 @@ impl Processes {
                 parts.next().unwrap_or_default(),
                 parts.next().unwrap_or_default(),
             );
-            let from = match from.starts_with('/') {
-                true => PathBuf::from(from),
-                false => self.volume(from),
+            let from = if from.starts_with('/') {
+                PathBuf::from(from)
+            } else {
+                self.volume(from)
             };
             mounts.extend(mount(from, to));
         }
@@ -184,9 +185,12 @@ impl Processes {
 
     fn spawn(&self, service: &str) -> Child {
         let (image, definition) = (self.image(service), &self.services[service]);
-        let or_default = |value: &Value, default: Vec<String>| match value.is_null() {
-            true => default,
-            false => string_list(value),
+        let or_default = |value: &Value, default: Vec<String>| {
+            if value.is_null() {
+                default
+            } else {
+                string_list(value)
+            }
         };
         let root = self.directory.path().join(service);
         fs::create_dir_all(&root).expect("a directory");

@@ -59,9 +59,10 @@ fn load(client: &Client, cases: &[Case]) {
 /// The cases whose response differs from the recorded one.
 fn differences(client: &Client, cases: &[Case], label: &str) -> Vec<String> {
     // ClickHouse adds floats in a different order.
-    let numbers_equal: fn(&Number, &Number) -> bool = match label.starts_with("clickhouse") {
-        true => nearly_equal,
-        false => equal,
+    let numbers_equal: fn(&Number, &Number) -> bool = if label.starts_with("clickhouse") {
+        nearly_equal
+    } else {
+        equal
     };
     let mut out = Vec::new();
     for case in cases {

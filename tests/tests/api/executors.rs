@@ -169,14 +169,13 @@ fn random_statement(random: &mut SplitMixRng) -> String {
     let mut columns = Vec::new();
     for _ in 0..count {
         let field = pick(random, FIELDS);
-        columns.push(match raw {
-            true => field.to_string(),
-            false => {
-                let function = pick(random, FUNCTIONS);
-                // Adjacent floats of this magnitude differ by thousands.
-                let is_imprecise = field == "u" && function.starts_with("stddev");
-                function.replace('_', if is_imprecise { "i" } else { field })
-            }
+        columns.push(if raw {
+            field.to_string()
+        } else {
+            let function = pick(random, FUNCTIONS);
+            // Adjacent floats of this magnitude differ by thousands.
+            let is_imprecise = field == "u" && function.starts_with("stddev");
+            function.replace('_', if is_imprecise { "i" } else { field })
         });
     }
     let from = random.below(9_000);
@@ -197,21 +196,20 @@ fn random_statement(random: &mut SplitMixRng) -> String {
             " AND host != 'a' AND i < 60",
         ],
     );
-    match raw {
-        true => text += pick(random, &["", " GROUP BY host"]),
-        false => {
-            text += pick(
-                random,
-                &[
-                    "",
-                    " GROUP BY host",
-                    " GROUP BY time(7m)",
-                    " GROUP BY time(1h), host",
-                ],
-            );
-            if text.contains("time(") {
-                text += pick(random, &["", " fill(0)", " fill(none)", " fill(previous)"]);
-            }
+    if raw {
+        text += pick(random, &["", " GROUP BY host"]);
+    } else {
+        text += pick(
+            random,
+            &[
+                "",
+                " GROUP BY host",
+                " GROUP BY time(7m)",
+                " GROUP BY time(1h), host",
+            ],
+        );
+        if text.contains("time(") {
+            text += pick(random, &["", " fill(0)", " fill(none)", " fill(previous)"]);
         }
     }
     text += pick(random, &["", " ORDER BY time DESC"]);

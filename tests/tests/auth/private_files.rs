@@ -15,9 +15,10 @@ fn open_to_others(directory: &Path) -> Vec<PathBuf> {
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {
             let path = entry.path();
-            match path.is_dir() {
-                true => directories.push(path),
-                false => open.extend(Some(path).filter(|path| is_open(path))),
+            if path.is_dir() {
+                directories.push(path)
+            } else {
+                open.extend(Some(path).filter(|path| is_open(path)))
             }
         }
         open.extend(Some(directory).filter(|path| is_open(path)));

@@ -54,9 +54,10 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
     let request = |index: usize, user: &str, path: &str, body: &str| {
         let url = format!("https://{}{path}", cluster.nodes[index].address);
         let form = format!("q={body}");
-        match path.starts_with("/write") {
-            true => curl(&["-u", user, "--data-binary", body, &url]),
-            false => curl(&["-u", user, "--data-urlencode", &form, &url]),
+        if path.starts_with("/write") {
+            curl(&["-u", user, "--data-binary", body, &url])
+        } else {
+            curl(&["-u", user, "--data-urlencode", &form, &url])
         }
     };
     // The first admin can be created through any node.

@@ -235,20 +235,19 @@ fn lost_file_and_flipped_bit_are_repaired() {
     for (index, flip_bit) in [(1, true), (2, false)] {
         cluster.nodes[index].kill();
         let file = largest_file(&cluster.nodes[index].sandbox);
-        match flip_bit {
-            false => fs::remove_file(&file).unwrap(),
-            true => {
-                let mut file = OpenOptions::new()
-                    .read(true)
-                    .write(true)
-                    .open(&file)
-                    .unwrap();
-                let (offset, mut byte) = (SeekFrom::Start(2000), [0]);
-                file.seek(offset).unwrap();
-                file.read_exact(&mut byte).unwrap();
-                file.seek(offset).unwrap();
-                file.write_all(&[byte[0] ^ 4]).unwrap();
-            }
+        if flip_bit {
+            let mut file = OpenOptions::new()
+                .read(true)
+                .write(true)
+                .open(&file)
+                .unwrap();
+            let (offset, mut byte) = (SeekFrom::Start(2000), [0]);
+            file.seek(offset).unwrap();
+            file.read_exact(&mut byte).unwrap();
+            file.seek(offset).unwrap();
+            file.write_all(&[byte[0] ^ 4]).unwrap();
+        } else {
+            fs::remove_file(&file).unwrap()
         }
         cluster.nodes[index].start();
     }

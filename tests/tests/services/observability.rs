@@ -42,11 +42,12 @@ fn check_documented(documented: &BTreeSet<String>, name: &str, source: &str) -> 
         .iter()
         .find_map(|suffix| name.strip_suffix(suffix))
         .unwrap_or(name);
-    match documented.contains(name) || documented.contains(base_name) {
-        true => Ok(()),
-        false => Err(format!(
+    if documented.contains(name) || documented.contains(base_name) {
+        Ok(())
+    } else {
+        Err(format!(
             "{source} names {name}, which is in no table of metrics"
-        )),
+        ))
     }
 }
 
@@ -63,9 +64,10 @@ fn check_alert(alert: &str, tests: &str, runbook: &str) -> Result<(), String> {
     if !tests.contains(&format!("alertname=\"{alert}\"")) {
         return Err(format!("alerts.test.yml has no case of {alert}"));
     }
-    match runbook.contains(&format!("\n## {alert}\n")) {
-        true => Ok(()),
-        false => Err(format!("docs/runbook.md has no section {alert}")),
+    if runbook.contains(&format!("\n## {alert}\n")) {
+        Ok(())
+    } else {
+        Err(format!("docs/runbook.md has no section {alert}"))
     }
 }
 

@@ -53,12 +53,11 @@ fn is_unambiguous_in_bcrypt(password: &str) -> bool {
 /// Returns true if passwords can be compared with `hash`.
 #[must_use]
 pub fn is_hash(hash: &str) -> bool {
-    match is_bcrypt(hash) {
-        true => {
-            let parts = hash.parse::<bcrypt::HashParts>();
-            parts.is_ok_and(|parts| parts.get_cost() <= MAX_BCRYPT_COST)
-        }
-        false => hash.starts_with("$argon2id$") && PasswordHash::new(hash).is_ok(),
+    if is_bcrypt(hash) {
+        let parts = hash.parse::<bcrypt::HashParts>();
+        parts.is_ok_and(|parts| parts.get_cost() <= MAX_BCRYPT_COST)
+    } else {
+        hash.starts_with("$argon2id$") && PasswordHash::new(hash).is_ok()
     }
 }
 

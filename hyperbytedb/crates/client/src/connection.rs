@@ -249,9 +249,10 @@ impl HttpSession {
         let mut buffer = Vec::new();
         self.read_body(body, &mut |bytes| {
             buffer.extend_from_slice(bytes);
-            match buffer.len() <= MAX_RESPONSE_BYTES {
-                true => Ok(()),
-                false => Err(std::io::Error::other("the response is too large")),
+            if buffer.len() <= MAX_RESPONSE_BYTES {
+                Ok(())
+            } else {
+                Err(std::io::Error::other("the response is too large"))
             }
         })?;
         Ok(buffer)

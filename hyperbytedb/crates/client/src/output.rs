@@ -33,9 +33,10 @@ pub struct PartialFailure(pub String);
 
 /// Prints a text. Control characters that could manipulate a terminal are neutralised.
 pub fn print(text: &str) {
-    print_raw(&match std::io::stdout().is_terminal() {
-        true => escape_multiline(text),
-        false => text.into(),
+    print_raw(&if std::io::stdout().is_terminal() {
+        escape_multiline(text)
+    } else {
+        text.into()
     });
 }
 
@@ -82,9 +83,10 @@ pub fn escape_line(text: &str) -> Cow<'_, str> {
 #[must_use]
 pub fn redraw(text: &str) -> bool {
     let mut out = std::io::stdout();
-    let written = match out.is_terminal() {
-        true => write!(out, "\x1b[H\x1b[2J{}", escape_multiline(text)),
-        false => write!(out, "{text}"),
+    let written = if out.is_terminal() {
+        write!(out, "\x1b[H\x1b[2J{}", escape_multiline(text))
+    } else {
+        write!(out, "{text}")
     };
     written.and_then(|()| out.flush()).is_ok()
 }
@@ -110,9 +112,10 @@ pub fn fail(error: &dyn Display) -> ExitCode {
 fn print_stderr(text: &str) {
     // Errors of other servers and libraries quote URLs, too.
     let text = &redact_urls_in(text);
-    let text = match std::io::stderr().is_terminal() {
-        true => escape_multiline(text),
-        false => text.into(),
+    let text = if std::io::stderr().is_terminal() {
+        escape_multiline(text)
+    } else {
+        text.into()
     };
     // If standard error is closed, the message cannot be reported anywhere.
     let _ignored = writeln!(std::io::stderr(), "{text}");

@@ -124,17 +124,18 @@ fn create_backup(command: &BackupCommand, store: &FileStore) -> Result<(), Comma
         prune_backups(store, &backup.manifest, keep.max(1))?;
     }
     let total_bytes: u64 = backup.manifest.files().map(|file| file.bytes).sum();
-    match command.json {
-        true => print_json(&serde_json::json!({
+    if command.json {
+        print_json(&serde_json::json!({
             "manifest": name, "files": backup.manifest.files().count(), "bytes": total_bytes,
             "files_copied": files_copied, "bytes_copied": bytes_copied,
-        })),
-        false => print(&format!(
+        }))
+    } else {
+        print(&format!(
             "{name}: {} in {}; copied {}\n",
             format_bytes(total_bytes),
             format_count(backup.manifest.files().count() as u64, "file"),
             format_bytes(bytes_copied),
-        )),
+        ))
     }
     Ok(())
 }
@@ -303,9 +304,10 @@ fn prune_backups(store: &FileStore, newest: &Manifest, keep: usize) -> Result<()
             .iter()
             .filter(|(_, other)| has_same_scope(other))
             .count();
-        match has_same_scope(&manifest) && newer_count >= keep {
-            true => expired.push((name, manifest)),
-            false => retained.push((name, manifest)),
+        if has_same_scope(&manifest) && newer_count >= keep {
+            expired.push((name, manifest))
+        } else {
+            retained.push((name, manifest))
         }
     }
     let keys = |manifest: &Manifest| -> Vec<String> {

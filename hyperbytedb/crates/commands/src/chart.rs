@@ -67,13 +67,14 @@ pub fn draw(lines: &[ChartLine], (width, height): (u16, u16), is_coloured: bool)
 /// The legend to the right of the first rows, if there is room: names and their colours.
 fn legend_entries<'a>(lines: &'a [ChartLine], canvas: &Canvas) -> Vec<(&'a str, u8)> {
     let widest = lines.iter().map(|line| line.name.chars().count()).max();
-    match lines.len() <= canvas.height / 2 && widest.unwrap_or_default() <= canvas.width / 2 {
-        true => lines
+    if lines.len() <= canvas.height / 2 && widest.unwrap_or_default() <= canvas.width / 2 {
+        lines
             .iter()
             .map(|line| line.name.as_str())
             .zip(1..)
-            .collect(),
-        false => Vec::new(),
+            .collect()
+    } else {
+        Vec::new()
     }
 }
 

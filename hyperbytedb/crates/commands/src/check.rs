@@ -97,9 +97,10 @@ fn describe_permission_error(
 ) -> String {
     let (owner, owner_group) = (metadata.uid(), metadata.gid());
     let mode = metadata.mode() & 0o7777;
-    let fix_command = match directory == nearest_existing {
-        true => format!("chown -R {user}:{group}"),
-        false => format!("install -d -o {user} -g {group}"),
+    let fix_command = if directory == nearest_existing {
+        format!("chown -R {user}:{group}")
+    } else {
+        format!("install -d -o {user} -g {group}")
     };
     format!(
         "{} belongs to user {owner} (mode {mode:o}), and this process (user {user}) cannot write to it: \
@@ -123,13 +124,14 @@ fn test_write(directory: &Path, min_free_bytes: u64) -> Result<(), String> {
     let disk = statvfs(nearest_existing)
         .map_err(|error| format!("{}: {error}", nearest_existing.display()))?;
     let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize);
-    match free_bytes > min_free_bytes {
-        true => Ok(()),
-        false => Err(format!(
+    if free_bytes > min_free_bytes {
+        Ok(())
+    } else {
+        Err(format!(
             "{} MiB are free, and writes are rejected below storage.disk_min_free_mb = {}",
             free_bytes >> 20,
             min_free_bytes >> 20
-        )),
+        ))
     }
 }
 

@@ -95,9 +95,10 @@ fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
             wait_equal,
             ..
         } => {
-            let comparison = match *digests || wait_equal.is_some() {
-                true => Some(compare(&command.connection, wait_equal.unwrap_or(0))?),
-                false => None,
+            let comparison = if *digests || wait_equal.is_some() {
+                Some(compare(&command.connection, wait_equal.unwrap_or(0))?)
+            } else {
+                None
             };
             // Requested last, because a comparison can take minutes.
             let mut response = json!({
@@ -140,9 +141,10 @@ fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
             (response, format!("node {node_id} was removed\n"))
         }
     };
-    Ok(match command.json {
-        true => format!("{response}\n"),
-        false => text,
+    Ok(if command.json {
+        format!("{response}\n")
+    } else {
+        text
     })
 }
 

@@ -59,9 +59,10 @@ pub fn run(command: &CompactCommand) -> ExitCode {
         if command.wait && !is_done {
             continue;
         }
-        match command.json {
-            true => print_json(&response),
-            false => print(&format_summary(&response, is_done)),
+        if command.json {
+            print_json(&response)
+        } else {
+            print(&format_summary(&response, is_done))
         }
         return ExitCode::SUCCESS;
     }
@@ -75,11 +76,12 @@ fn format_summary(response: &Value, is_done: bool) -> String {
         policies.filter_map(|policy| policy[name].as_u64()).sum()
     };
     let files = format_count(sum("files"), "file");
-    match is_done {
-        true => format!("compaction complete: {files}\n"),
-        false => format!(
+    if is_done {
+        format!("compaction complete: {files}\n")
+    } else {
+        format!(
             "compacting {files}, which will leave about {} fewer\n",
             sum("debt_files")
-        ),
+        )
     }
 }

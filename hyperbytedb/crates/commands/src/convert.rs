@@ -23,9 +23,10 @@ pub fn run(file: &Path, out: Option<&Path>) -> ExitCode {
             for key in &converted.unsupported {
                 warn(&format!("NO MATCH: {key}"));
             }
-            match converted.unsupported.is_empty() {
-                true => ExitCode::SUCCESS,
-                false => ExitCode::from(EXIT_PARTIAL),
+            if converted.unsupported.is_empty() {
+                ExitCode::SUCCESS
+            } else {
+                ExitCode::from(EXIT_PARTIAL)
             }
         }
     }
@@ -36,9 +37,10 @@ fn convert_file(
     out: Option<&Path>,
 ) -> Result<ConvertedConfig, Box<dyn std::error::Error>> {
     let with_path = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
-    let source: Box<dyn Read> = match file.as_os_str() == "-" {
-        true => Box::new(std::io::stdin()),
-        false => Box::new(File::open(file).map_err(|error| with_path(&error))?),
+    let source: Box<dyn Read> = if file.as_os_str() == "-" {
+        Box::new(std::io::stdin())
+    } else {
+        Box::new(File::open(file).map_err(|error| with_path(&error))?)
     };
     let mut text = Vec::new();
     // Editors on Windows add a byte-order mark, and some save the file as UTF-16.

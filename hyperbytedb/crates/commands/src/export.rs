@@ -109,14 +109,13 @@ fn write_line_protocol(command: &ExportCommand) -> Result<(), CommandError> {
             file: None,
         }),
     };
-    let omission_notice = match command.compress {
-        true => {
-            let mut encoder = GzEncoder::new(out, Compression::fast());
-            let omission_notice = download_lines(command, &mut encoder)?;
-            out = encoder.finish()?;
-            omission_notice
-        }
-        false => download_lines(command, &mut out)?,
+    let omission_notice = if command.compress {
+        let mut encoder = GzEncoder::new(out, Compression::fast());
+        let omission_notice = download_lines(command, &mut encoder)?;
+        out = encoder.finish()?;
+        omission_notice
+    } else {
+        download_lines(command, &mut out)?
     };
     out.flush()?;
     match omission_notice {

@@ -244,9 +244,12 @@ fn reader_code(
             .filter_map(|(operator, us)| Some(format!("{column} {operator} {}", format_time(us?))));
         limits.collect::<Vec<_>>().join(separator)
     };
-    let where_clause = |text: String| match text.is_empty() {
-        true => text,
-        false => format!("\nWHERE {text}"),
+    let where_clause = |text: String| {
+        if text.is_empty() {
+            text
+        } else {
+            format!("\nWHERE {text}")
+        }
     };
     let fill = fill_missing_tags(listing, format);
     Some(match format {
@@ -283,9 +286,10 @@ fn reader_code(
             let time = |us: i64| format!("fromUnixTimestamp64Micro({us})");
             let filter = where_clause(time_filter(&time, "time", " AND "));
             // The names contain percent signs, which would be decoded in a URL.
-            let (table, files) = match root.contains("://") {
-                true => ("s3", paths.join(",").replace('%', "%25")),
-                false => ("file", paths.join(",")),
+            let (table, files) = if root.contains("://") {
+                ("s3", paths.join(",").replace('%', "%25"))
+            } else {
+                ("file", paths.join(","))
             };
             let root = root.replace('\\', "\\\\").replace('\'', "\\'");
             format!(

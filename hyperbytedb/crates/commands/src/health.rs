@@ -57,10 +57,7 @@ fn check_health(command: &HealthCommand, config: &Config) -> Result<String, Conn
         None => local_endpoint(config),
     };
     let mut session = Connection::from_url(&url, certificate)?.session()?;
-    let path = match command.ready {
-        true => "/ready",
-        false => "/health",
-    };
+    let path = if command.ready { "/ready" } else { "/health" };
     let response = session.send(Method::GET, path, "", Bytes::new(), REQUEST_TIMEOUT)?;
     let status = response.status;
     let body = String::from_utf8_lossy(&session.read_to_end(response.body)?).into_owned();

@@ -120,9 +120,10 @@ fn inspect_local(
 }
 
 fn print_report<T: Serialize>(command: &InspectCommand, report: &T, format: fn(&T) -> String) {
-    match command.json {
-        true => print_json(report),
-        false => print(&format(report)),
+    if command.json {
+        print_json(report)
+    } else {
+        print(&format(report))
     }
 }
 

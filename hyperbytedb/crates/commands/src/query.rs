@@ -98,9 +98,10 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
     }
     let response = command.connection.session()?.query(form, QUERY_TIMEOUT)?;
     let document: Value = serde_json::from_slice(&response).unwrap_or_default();
-    let output = command.output.unwrap_or(match io::stdout().is_terminal() {
-        true => OutputFormat::Table,
-        false => OutputFormat::Csv,
+    let output = command.output.unwrap_or(if io::stdout().is_terminal() {
+        OutputFormat::Table
+    } else {
+        OutputFormat::Csv
     });
     match output {
         OutputFormat::Json => print(&String::from_utf8_lossy(&response)),
@@ -233,9 +234,10 @@ fn format_results(document: &Value, output: OutputFormat) -> String {
 }
 
 fn quote_csv(cell: &str) -> String {
-    match cell.contains(['"', ',', '\n', '\r']) {
-        true => format!("\"{}\"", cell.replace('"', "\"\"")),
-        false => cell.to_string(),
+    if cell.contains(['"', ',', '\n', '\r']) {
+        format!("\"{}\"", cell.replace('"', "\"\""))
+    } else {
+        cell.to_string()
     }
 }
 

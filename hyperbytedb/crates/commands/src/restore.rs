@@ -109,9 +109,10 @@ fn check_empty(config: &EngineConfig, force: bool) -> Result<(), CommandError> {
 /// Empties the directories of a node. The directories themselves stay, since they may be mount points.
 fn clear_directories(config: &EngineConfig) -> io::Result<()> {
     for path in existing_entries(config)? {
-        let removed = match path.is_dir() {
-            true => fs::remove_dir_all(path),
-            false => fs::remove_file(path),
+        let removed = if path.is_dir() {
+            fs::remove_dir_all(path)
+        } else {
+            fs::remove_file(path)
         };
         match removed {
             // One directory may contain another.

@@ -36,9 +36,10 @@ pub fn is_close(old: &Number, new: &Number) -> bool {
 /// The rank of a float among all floats.
 fn float_rank(value: f64) -> i64 {
     let bits = value.to_bits() as i64;
-    match bits < 0 {
-        true => i64::MIN.wrapping_sub(bits),
-        false => bits,
+    if bits < 0 {
+        i64::MIN.wrapping_sub(bits)
+    } else {
+        bits
     }
 }
 

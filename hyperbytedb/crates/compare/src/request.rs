@@ -74,9 +74,10 @@ impl Request {
     #[must_use]
     pub fn parameter(&self, name: &str) -> Option<String> {
         let query_string = self.target.split_once('?').map_or("", |(_, query)| query);
-        let form = match self.is_form() {
-            true => self.body.as_slice(),
-            false => &[],
+        let form = if self.is_form() {
+            self.body.as_slice()
+        } else {
+            &[]
         };
         let mut pairs =
             form_urlencoded::parse(query_string.as_bytes()).chain(form_urlencoded::parse(form));

@@ -322,9 +322,12 @@ fn convert_key(settings: &mut Table, key: &str, form: ValueConversion, value: &V
                 "interval".into()
             }
         }),
-        SocketAddress => parse_address(value).map(|(host, port)| match host.contains(':') {
-            true => format!("[{host}]:{port}").into(),
-            false => format!("{host}:{port}").into(),
+        SocketAddress => parse_address(value).map(|(host, port)| {
+            if host.contains(':') {
+                format!("[{host}]:{port}").into()
+            } else {
+                format!("{host}:{port}").into()
+            }
         }),
         HostAndPort => parse_address(value).map(|(host, port)| {
             set_key(settings, "server.port", port);

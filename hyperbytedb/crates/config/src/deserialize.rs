@@ -27,9 +27,10 @@ pub fn to_config(overrides: &Dict) -> Result<Config, Vec<String>> {
                 errors.push(format!("{}: {error}", path.join(".")));
             }
         });
-        match errors.is_empty() {
-            true => vec![error.to_string()],
-            false => errors,
+        if errors.is_empty() {
+            vec![error.to_string()]
+        } else {
+            errors
         }
     })
 }

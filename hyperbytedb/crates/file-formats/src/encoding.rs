@@ -74,12 +74,13 @@ impl<R: Read> Utf8Reader<R> {
         );
         self.text.truncate(written);
         self.position = 0;
-        match had_errors {
-            true => Err(io::Error::new(
+        if had_errors {
+            Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!("the file is not valid {name}; specify its encoding with --encoding"),
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }

@@ -100,15 +100,16 @@ fn detect_binary_format(head: &[u8]) -> Option<UnsupportedFormat> {
         let is_sheet = ["xl/", "[Content_Types]", "opendocument.spreadsheet"]
             .iter()
             .any(|name| names.contains(name));
-        return Some(match is_sheet {
-            true => UnsupportedFormat {
+        return Some(if is_sheet {
+            UnsupportedFormat {
                 name: "a spreadsheet",
                 advice: SAVE_AS_CSV_ADVICE,
-            },
-            false => UnsupportedFormat {
+            }
+        } else {
+            UnsupportedFormat {
                 name: "a ZIP archive",
                 advice: UNPACK_ADVICE,
-            },
+            }
         });
     }
     if head.get(257..262) == Some(b"ustar") {

@@ -132,9 +132,10 @@ impl InputFile {
         read_result.map_err(with_name)?;
         let is_gzip = magic == GZIP_MAGIC;
         let source = Cursor::new(magic).chain(source);
-        let source: Box<dyn Read> = match is_gzip {
-            true => Box::new(MultiGzDecoder::new(BufReader::new(source))),
-            false => Box::new(source),
+        let source: Box<dyn Read> = if is_gzip {
+            Box::new(MultiGzDecoder::new(BufReader::new(source)))
+        } else {
+            Box::new(source)
         };
         let text = file_formats::TextReader::new(source, self.encoding).map_err(with_name)?;
         Ok(InputText {

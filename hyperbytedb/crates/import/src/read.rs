@@ -118,9 +118,10 @@ impl BatchReader<'_> {
             end,
             number: line_number,
         });
-        match self.lines.len() >= BATCH_LINES || end >= BATCH_BYTES {
-            true => self.queue_batch(),
-            false => Ok(()),
+        if self.lines.len() >= BATCH_LINES || end >= BATCH_BYTES {
+            self.queue_batch()
+        } else {
+            Ok(())
         }
     }
 

@@ -229,11 +229,12 @@ fn extract_reason(message: &str) -> &str {
     let message = message
         .rsplit_once(" dropped=")
         .map_or(message, |(reason, _)| reason);
-    match message.starts_with("unable to parse '") {
-        true => message
+    if message.starts_with("unable to parse '") {
+        message
             .rsplit_once("': ")
-            .map_or(message, |(_, reason)| reason),
-        false => message,
+            .map_or(message, |(_, reason)| reason)
+    } else {
+        message
     }
 }
 

@@ -62,9 +62,10 @@ pub(crate) fn parse_months(text: &str) -> Option<u32> {
 
 /// Formats months as [`parse_months`] reads them.
 pub(crate) fn format_months(months: u32) -> String {
-    match months.is_multiple_of(12) {
-        true => format!("{}y", months / 12),
-        false => format!("{months}mo"),
+    if months.is_multiple_of(12) {
+        format!("{}y", months / 12)
+    } else {
+        format!("{months}mo")
     }
 }
 

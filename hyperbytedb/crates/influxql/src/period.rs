@@ -37,9 +37,10 @@ impl Period {
     /// The longer of two periods.
     #[must_use]
     pub fn longer(self, other: Self) -> Self {
-        match other.mean_nanos() > self.mean_nanos() {
-            true => other,
-            false => self,
+        if other.mean_nanos() > self.mean_nanos() {
+            other
+        } else {
+            self
         }
     }
 }

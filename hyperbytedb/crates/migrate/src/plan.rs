@@ -124,9 +124,10 @@ fn policy_row(
     let is_in_policy =
         |shard: &&SourceShard| (&shard.database, &shard.policy) == (&database.name, &policy.name);
     let policy_shards: Vec<&SourceShard> = shards.iter().filter(is_in_policy).collect();
-    let name = match target == database.name {
-        true => database.name.clone(),
-        false => format!("{} as {target}", database.name),
+    let name = if target == database.name {
+        database.name.clone()
+    } else {
+        format!("{} as {target}", database.name)
     };
     let times = [
         policy_shards.iter().map(|shard| shard.start).min(),

@@ -123,12 +123,13 @@ fn split_into_writable(mut table: Table, losses: &mut LossSummary) -> Vec<Table>
         tables.extend(rows_with_fields(&table));
     }
     // The recursion ends, because there are only five field types.
-    match tables.iter().any(has_mixed_types) {
-        true => tables
+    if tables.iter().any(has_mixed_types) {
+        tables
             .into_iter()
             .flat_map(|table| split_into_writable(table, losses))
-            .collect(),
-        false => tables,
+            .collect()
+    } else {
+        tables
     }
 }
 

@@ -120,8 +120,9 @@ pub fn decode(body: &[u8], options: &ColumnarOptions) -> Result<Batch> {
             )));
         }
     }
-    match batch.rows() > options.max_points {
-        true => Err(ColumnarError::TooManyPoints(options.max_points)),
-        false => Ok(batch),
+    if batch.rows() > options.max_points {
+        Err(ColumnarError::TooManyPoints(options.max_points))
+    } else {
+        Ok(batch)
     }
 }

@@ -273,9 +273,10 @@ fn time_sort_order(times: &[i64], ascending: bool) -> Option<Vec<u64>> {
     // Storing each time next to its index keeps the sort's memory accesses local. The stable sort also merges runs that
     // are already sorted.
     let mut rows: Vec<(i64, u64)> = times.iter().copied().zip(0..).collect();
-    match ascending {
-        true => rows.sort_by_key(|(time, _)| *time),
-        false => rows.sort_by_key(|(time, _)| Reverse(*time)),
+    if ascending {
+        rows.sort_by_key(|(time, _)| *time)
+    } else {
+        rows.sort_by_key(|(time, _)| Reverse(*time))
     }
     Some(rows.into_iter().map(|(_, row)| row).collect())
 }

@@ -42,9 +42,10 @@ impl ScanStats {
 
     /// Counts a scan before it reads.
     pub fn record_scan(&self, uses_clickhouse: bool, files: u64, series: u64) {
-        let scans = match uses_clickhouse {
-            true => &self.clickhouse_scans,
-            false => &self.direct_scans,
+        let scans = if uses_clickhouse {
+            &self.clickhouse_scans
+        } else {
+            &self.direct_scans
         };
         scans.fetch_add(1, Ordering::Relaxed);
         self.files.fetch_add(files, Ordering::Relaxed);

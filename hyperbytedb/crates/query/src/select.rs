@@ -306,9 +306,10 @@ fn run_functions<'a>(
         groups: scope.groups.clone(),
     };
     let leaves = &builder.leaves;
-    let first_groups = match aux.is_empty() {
-        true => first_buckets::compute_groups(select, scope, &nodes, leaves, &grouping, scans)?,
-        false => None,
+    let first_groups = if aux.is_empty() {
+        first_buckets::compute_groups(select, scope, &nodes, leaves, &grouping, scans)?
+    } else {
+        None
     };
     let groups: GroupStream<'a> = match first_groups {
         Some(groups) => Box::new(groups.into_iter().map(Ok)),

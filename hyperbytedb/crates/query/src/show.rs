@@ -283,9 +283,10 @@ impl ShowContext<'_> {
         let mut names = self.schema.databases();
         names.retain(|name| self.context.access.can_list(name));
         // Without databases, the result consists of the heading alone.
-        let columns = match names.is_empty() {
-            true => Vec::new(),
-            false => vec![string_column(names.iter().map(String::as_str))],
+        let columns = if names.is_empty() {
+            Vec::new()
+        } else {
+            vec![string_column(names.iter().map(String::as_str))]
         };
         vec![result_chunk("databases", &["name"], columns)]
     }

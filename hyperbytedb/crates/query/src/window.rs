@@ -74,9 +74,10 @@ impl TimeBuckets {
     /// The number of buckets after the one that starts at `start`, in the statement's order.
     #[must_use]
     pub fn count_after(&self, start: i64) -> u64 {
-        let (last, is_unbounded) = match self.ascending {
-            true => (self.time.max, self.time.max >= MAX_TIME),
-            false => (self.time.min, self.time.min <= MIN_TIME),
+        let (last, is_unbounded) = if self.ascending {
+            (self.time.max, self.time.max >= MAX_TIME)
+        } else {
+            (self.time.min, self.time.min <= MIN_TIME)
         };
         if self.every == 0 || is_unbounded {
             return 0;
@@ -95,21 +96,19 @@ impl TimeBuckets {
     pub fn start_from_end(&self, count: u64) -> i64 {
         let bucket_count = i64::try_from(count).unwrap_or(i64::MAX);
         if let Some(months) = self.month_buckets() {
-            return match self.ascending {
-                true => months.start(months.index(self.time.max).saturating_sub(bucket_count)),
-                false => months.start(months.index(self.time.min).saturating_add(bucket_count)),
+            return if self.ascending {
+                months.start(months.index(self.time.max).saturating_sub(bucket_count))
+            } else {
+                months.start(months.index(self.time.min).saturating_add(bucket_count))
             };
         }
         let span = bucket_count.saturating_mul(self.every);
-        match self.ascending {
-            true => {
-                self.window(self.window(self.time.max).0.saturating_sub(span))
-                    .0
-            }
-            false => {
-                self.window(self.window(self.time.min).0.saturating_add(span))
-                    .0
-            }
+        if self.ascending {
+            self.window(self.window(self.time.max).0.saturating_sub(span))
+                .0
+        } else {
+            self.window(self.window(self.time.min).0.saturating_add(span))
+                .0
         }
     }
 

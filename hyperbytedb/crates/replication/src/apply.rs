@@ -72,15 +72,16 @@ fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status
 /// Entries may be repeated, but not skipped: a database restored empty would otherwise lack the earlier changes for
 /// ever.
 fn check_no_gap(applied: u64, index: u64) -> Result<(), ClusterError> {
-    match index <= applied.saturating_add(1) {
-        true => Ok(()),
-        false => Err(ClusterError::new(
+    if index <= applied.saturating_add(1) {
+        Ok(())
+    } else {
+        Err(ClusterError::new(
             ErrorCode::NotReady,
             format!(
                 "this database has applied changes up to {applied} and cannot apply change {index}: restart \
                  its replicator"
             ),
-        )),
+        ))
     }
 }
 

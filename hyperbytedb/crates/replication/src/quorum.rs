@@ -93,13 +93,14 @@ impl Cluster {
             1 => self.member_count(),
             reported => reported,
         };
-        match stored >= required_acks(level, mode, min_acks, members) {
-            true => Ok(()),
-            false => Err(ReplicationError::TooFewNodes {
+        if stored >= required_acks(level, mode, min_acks, members) {
+            Ok(())
+        } else {
+            Err(ReplicationError::TooFewNodes {
                 stored,
                 members,
                 waited: timeout,
-            }),
+            })
         }
     }
 }

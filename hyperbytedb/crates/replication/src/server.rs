@@ -133,11 +133,12 @@ fn spawn_connection(stream: Either<UnixStream, TcpStream>, cluster: Arc<Cluster>
     let check = move |request: Request<()>| -> Result<Request<()>, Status> {
         let provided = request.metadata().get(proto::frame::header::CLUSTER_SECRET);
         let provided = provided.map_or(&[][..], |provided| provided.as_encoded_bytes());
-        match http_server::layers::secrets_match(provided, expected.as_bytes()) {
-            true => Ok(request),
-            false => Err(Status::unauthenticated(
+        if http_server::layers::secrets_match(provided, expected.as_bytes()) {
+            Ok(request)
+        } else {
+            Err(Status::unauthenticated(
                 "cluster.secret does not match; the database and its replicator must use the same configuration file",
-            )),
+            ))
         }
     };
     let service = TowerToHyperService::new(InterceptedService::new(service, check));

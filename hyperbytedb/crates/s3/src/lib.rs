@@ -127,9 +127,10 @@ impl Bucket {
                 .retry_config(RetryConfig::standard().with_max_attempts(MAX_ATTEMPTS))
                 .timeout_config(timeouts)
                 .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
-                .request_checksum_calculation(match settings.send_checksums {
-                    true => RequestChecksumCalculation::WhenSupported,
-                    false => RequestChecksumCalculation::WhenRequired,
+                .request_checksum_calculation(if settings.send_checksums {
+                    RequestChecksumCalculation::WhenSupported
+                } else {
+                    RequestChecksumCalculation::WhenRequired
                 })
                 .response_checksum_validation(ResponseChecksumValidation::WhenRequired);
             if !settings.endpoint.is_empty() {
@@ -176,9 +177,10 @@ impl Bucket {
             Ok(response) => response.body,
             Err(error) => {
                 let service_error = error.as_service_error();
-                return match service_error.is_some_and(|error| error.is_no_such_key()) {
-                    true => Ok(None),
-                    false => Err(request_error("read", self.location(key), error)),
+                return if service_error.is_some_and(|error| error.is_no_such_key()) {
+                    Ok(None)
+                } else {
+                    Err(request_error("read", self.location(key), error))
                 };
             }
         };
@@ -216,12 +218,13 @@ impl Bucket {
         while let Some(bytes) = self.next_chunk(key, &mut body).await? {
             part.extend_from_slice(&bytes);
         }
-        match part.len() as u64 == length {
-            true => Ok(part),
-            false => Err(BucketError::Interrupted {
+        if part.len() as u64 == length {
+            Ok(part)
+        } else {
+            Err(BucketError::Interrupted {
                 location: self.location(key),
                 message: format!("received {} of {length} bytes", part.len()),
-            }),
+            })
         }
     }
 

@@ -70,9 +70,12 @@ impl FirstStart {
             let value = std::env::var(format!("INFLUXDB_{name}")).ok();
             value.filter(|value| !value.is_empty())
         };
-        let missing_password = |variable: &str| match in_cluster {
-            true => Err(FirstStartError::NoPassword(variable.to_string())),
-            false => generate_password(variable),
+        let missing_password = |variable: &str| {
+            if in_cluster {
+                Err(FirstStartError::NoPassword(variable.to_string()))
+            } else {
+                generate_password(variable)
+            }
         };
         let mut texts = statements_from_variables(&value, with_users, &missing_password)?;
         texts.extend(read_scripts(Path::new(SCRIPTS_DIRECTORY))?);

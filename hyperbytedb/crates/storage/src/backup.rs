@@ -87,12 +87,13 @@ impl Manifest {
                 message: format!("{:?} is not a valid data file path", file.path),
             });
         }
-        match self.format <= MANIFEST_FORMAT_MIGRATION {
-            true => Ok(()),
-            false => Err(StorageError::NewerFormat {
+        if self.format <= MANIFEST_FORMAT_MIGRATION {
+            Ok(())
+        } else {
+            Err(StorageError::NewerFormat {
                 format: self.format.into(),
                 supported: MANIFEST_FORMAT_MIGRATION.into(),
-            }),
+            })
         }
     }
 }

@@ -90,13 +90,14 @@ fn write_all(
         }
     };
     // With many small files, most of the time is spent waiting for the disk.
-    match frozen.len() >= MIN_TABLES_FOR_PARALLEL_FLUSH {
-        true => std::thread::scope(|scope| {
+    if frozen.len() >= MIN_TABLES_FOR_PARALLEL_FLUSH {
+        std::thread::scope(|scope| {
             for _ in 0..FLUSH_THREADS {
                 scope.spawn(write_tables);
             }
-        }),
-        false => write_tables(),
+        })
+    } else {
+        write_tables()
     }
     let results = results.into_iter().map(Mutex::into_inner);
     let (mut written, mut outcome) = (Vec::with_capacity(frozen.len()), Ok(()));

@@ -83,9 +83,10 @@ fn storage_error(
         return StorageError::NodeRunning { path: path.into() };
     }
     let message = error.to_string();
-    match rocksdb_files::is_corruption_error(error) {
-        true => corruption_error(purpose, path, message),
-        false => StorageError::io(action, path, message),
+    if rocksdb_files::is_corruption_error(error) {
+        corruption_error(purpose, path, message)
+    } else {
+        StorageError::io(action, path, message)
     }
 }
 
@@ -119,13 +120,14 @@ fn exists(path: &Path, purpose: KvPurpose) -> Result<bool> {
         let extension = name.extension().and_then(std::ffi::OsStr::to_str);
         matches!(extension, Some("sst" | "log"))
     };
-    match entries.into_iter().any(|entry| has_records(&entry.path())) {
-        false => Ok(false),
-        true => Err(corruption_error(
+    if entries.into_iter().any(|entry| has_records(&entry.path())) {
+        Err(corruption_error(
             purpose,
             path,
             format!("its file {CURRENT} is missing"),
-        )),
+        ))
+    } else {
+        Ok(false)
     }
 }
 

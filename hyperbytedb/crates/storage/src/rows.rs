@@ -237,13 +237,12 @@ impl Rows {
     /// The rows of some ranges in any order, one after the other.
     #[must_use]
     pub fn take_unsorted_ranges(&self, ranges: &[Range<usize>]) -> Rows {
-        match ranges.is_sorted_by_key(|range| range.start) {
-            true => self.take_ranges(ranges, None),
-            false => {
-                let rows = ranges.iter().cloned().flatten();
-                let indices: Vec<u32> = rows.map(|row| row as u32).collect();
-                self.take(&indices, None)
-            }
+        if ranges.is_sorted_by_key(|range| range.start) {
+            self.take_ranges(ranges, None)
+        } else {
+            let rows = ranges.iter().cloned().flatten();
+            let indices: Vec<u32> = rows.map(|row| row as u32).collect();
+            self.take(&indices, None)
         }
     }
 

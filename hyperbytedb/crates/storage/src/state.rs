@@ -159,10 +159,11 @@ impl EngineState {
         }
         let mut schema = self.schema.write();
         let database = schema.stored_database(&name.database);
-        match database.is_some_and(|database| database.policy(Some(&name.policy)).is_ok()) {
-            true => schema.get_or_create_table(name),
+        if database.is_some_and(|database| database.policy(Some(&name.policy)).is_ok()) {
+            schema.get_or_create_table(name)
+        } else {
             // The policy was dropped meanwhile, and the table with it.
-            false => Arc::new(Table::dropped(name.clone())),
+            Arc::new(Table::dropped(name.clone()))
         }
     }
 

@@ -106,9 +106,10 @@ impl CompactionQueue {
             }
         };
         let usage = tokio::task::block_in_place(|| engine.usage(|table| is_selected(table)));
-        let status = match is_done {
-            true => StatusCode::OK,
-            false => StatusCode::ACCEPTED,
+        let status = if is_done {
+            StatusCode::OK
+        } else {
+            StatusCode::ACCEPTED
         };
         let body = json!({ "done": is_done, "databases": usage });
         Ok(json(status, &body))

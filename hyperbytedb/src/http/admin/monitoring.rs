@@ -16,9 +16,10 @@ use crate::http::common::response::{HttpResponse, json, respond};
 pub fn metrics(method: &Method, scrape: Option<&ScrapeHandler>) -> Result<HttpResponse, HttpError> {
     let scrape = scrape.ok_or(HttpError::NotFound)?;
     let content_type = "text/plain; version=0.0.4";
-    let text = match *method == Method::HEAD {
-        true => String::new(),
-        false => scrape.render(),
+    let text = if *method == Method::HEAD {
+        String::new()
+    } else {
+        scrape.render()
     };
     Ok(respond(StatusCode::OK, content_type, text))
 }

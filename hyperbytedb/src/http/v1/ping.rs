@@ -44,12 +44,13 @@ fn ready_message(engine: &Engine, mirror: &MirrorStatus) -> String {
             "{message}; the wall clock is {ahead_ms} ms ahead of the cluster time: correct it"
         );
     }
-    match engine.is_clock_suspect() {
-        false => message,
-        true => format!(
+    if engine.is_clock_suspect() {
+        format!(
             "{message}; the wall clock is far ahead of the expected time: expired points are not removed from disk \
              until the clock is corrected or has been stable for a day"
-        ),
+        )
+    } else {
+        message
     }
 }
 

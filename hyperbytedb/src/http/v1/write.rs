@@ -211,10 +211,11 @@ fn body_format(headers: &HeaderMap) -> Result<BodyFormat, HttpError> {
         "application/msgpack" => BodyFormat::Rows,
         _ => return Ok(BodyFormat::LineProtocol),
     };
-    match cfg!(feature = "columnar-ingest") {
-        true => Ok(format),
-        false => Err(HttpError::UnsupportedMediaType(
+    if cfg!(feature = "columnar-ingest") {
+        Ok(format)
+    } else {
+        Err(HttpError::UnsupportedMediaType(
             "this server was built without MessagePack (the feature columnar-ingest); send line protocol",
-        )),
+        ))
     }
 }

@@ -81,21 +81,23 @@ pub fn next_step(view: &FormationView<'_>) -> FormationStep {
 
 /// A node that belonged to a cluster never founds another one. It waits for the remaining members.
 fn plan_rejoin(view: &FormationView<'_>) -> FormationStep {
-    match view.has_contacted_all && view.rejoin_wait_ms >= REJOIN_TIMEOUT_MS {
-        false => FormationStep::Wait,
-        true => FormationStep::Blocked(vec![
+    if view.has_contacted_all && view.rejoin_wait_ms >= REJOIN_TIMEOUT_MS {
+        FormationStep::Blocked(vec![
             "it was a cluster member but has lost its Raft log (cluster.replicator_dir), and no reachable node \
              still has one: start the other nodes. If all have lost their Raft logs, run hyperbytedb-replicator \
              --force-new-cluster on a node that has all data, and start the others with empty directories"
                 .to_string(),
-        ]),
+        ])
+    } else {
+        FormationStep::Wait
     }
 }
 
 fn required_founders(view: &FormationView<'_>) -> usize {
-    match view.requires_all_seeds {
-        true => view.seeds.addresses.len(),
-        false => view.seeds.majority(),
+    if view.requires_all_seeds {
+        view.seeds.addresses.len()
+    } else {
+        view.seeds.majority()
     }
 }
 
@@ -118,9 +120,10 @@ fn plan_bootstrap(view: &FormationView<'_>) -> FormationStep {
     if !view.has_contacted_all || view.peers.iter().any(|peer| peer.has_schema) {
         return FormationStep::Wait;
     }
-    match has_majority(view) {
-        true => FormationStep::Bootstrap,
-        false => report_seed_mismatch(view),
+    if has_majority(view) {
+        FormationStep::Bootstrap
+    } else {
+        report_seed_mismatch(view)
     }
 }
 
@@ -160,14 +163,15 @@ fn report_seed_mismatch(view: &FormationView<'_>) -> FormationStep {
         .iter()
         .filter(|peer| peer.seed_hash != hash)
         .collect();
-    match differing.is_empty() {
-        true => FormationStep::Wait,
-        false => FormationStep::Blocked(
+    if differing.is_empty() {
+        FormationStep::Wait
+    } else {
+        FormationStep::Blocked(
             differing
                 .iter()
                 .map(|peer| describe_seed_mismatch(view, peer))
                 .collect(),
-        ),
+        )
     }
 }
 
@@ -182,9 +186,10 @@ fn describe_seed_mismatch(view: &FormationView<'_>, peer: &PeerView) -> String {
             .filter(|address| !second.contains(address))
             .cloned()
             .collect();
-        match extra.is_empty() {
-            true => "nothing".to_string(),
-            false => extra.join(", "),
+        if extra.is_empty() {
+            "nothing".to_string()
+        } else {
+            extra.join(", ")
         }
     };
     format!(
@@ -218,9 +223,10 @@ pub fn is_ready(view: &FormationView<'_>) -> bool {
 fn plan_initialize(view: &FormationView<'_>) -> FormationStep {
     let is_formed = |peer: &PeerView| peer.phase == RaftPhase::Formed;
     if view.peers.iter().any(is_formed) {
-        return match view.excluded_ms >= EXCLUDED_TIMEOUT_MS {
-            true => FormationStep::DiscardIdentity,
-            false => FormationStep::Wait,
+        return if view.excluded_ms >= EXCLUDED_TIMEOUT_MS {
+            FormationStep::DiscardIdentity
+        } else {
+            FormationStep::Wait
         };
     }
     if view.peers.iter().any(|peer| peer.phase == RaftPhase::Begun) {
@@ -231,11 +237,12 @@ fn plan_initialize(view: &FormationView<'_>) -> FormationStep {
         .iter()
         .position(|address| *address == view.address)
         .unwrap_or(0);
-    match founders.len() >= required_founders(view)
+    if founders.len() >= required_founders(view)
         && view.ready_ms >= INITIALIZE_STAGGER_MS * rank as u64
     {
-        true => FormationStep::Initialize,
-        false => FormationStep::Wait,
+        FormationStep::Initialize
+    } else {
+        FormationStep::Wait
     }
 }
 

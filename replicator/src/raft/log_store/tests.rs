@@ -146,9 +146,10 @@ struct FailingDisk {
 
 impl RaftDisk for FailingDisk {
     fn write(&self, batch: DiskBatch) -> std::result::Result<(), String> {
-        match self.should_fail.load(Ordering::Relaxed) {
-            true => Err("no space left".into()),
-            false => self.disk.write(batch),
+        if self.should_fail.load(Ordering::Relaxed) {
+            Err("no space left".into())
+        } else {
+            self.disk.write(batch)
         }
     }
 

@@ -56,9 +56,10 @@ impl HttpServer {
         let mut body = Vec::new();
         let read_result = self.session.read_body(content, &mut |bytes| {
             body.extend_from_slice(bytes);
-            match body.len() <= MAX_RESPONSE_BYTES {
-                true => Ok(()),
-                false => Err(std::io::Error::other("the response is too large")),
+            if body.len() <= MAX_RESPONSE_BYTES {
+                Ok(())
+            } else {
+                Err(std::io::Error::other("the response is too large"))
             }
         });
         if body.len() > MAX_RESPONSE_BYTES {

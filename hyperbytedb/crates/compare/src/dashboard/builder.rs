@@ -19,10 +19,11 @@ pub fn build(target: &Value) -> Option<String> {
         })
         .filter(|column| !column.is_empty())
         .collect();
-    let columns = match columns.is_empty() {
+    let columns = if columns.is_empty() {
         // The defaults of the editor.
-        true => "mean(\"value\")".to_string(),
-        false => columns.join(", "),
+        "mean(\"value\")".to_string()
+    } else {
+        columns.join(", ")
     };
     let mut query = format!("SELECT {columns} FROM {} WHERE ", render_source(target)?);
     let conditions: Vec<String> = array_member(target, "tags")

@@ -136,9 +136,10 @@ impl Examination<'_> {
                 let request = &retry.check.request;
                 let is_stable = old
                     .is_some_and(|old| compare(request, &retry.old_reply, &old) == Verdict::Same);
-                let verdict = match is_stable {
-                    true => finding.verdict,
-                    false => Verdict::Unstable,
+                let verdict = if is_stable {
+                    finding.verdict
+                } else {
+                    Verdict::Unstable
                 };
                 if matches!(verdict, Verdict::Differs(_)) {
                     remaining.push(retry);
@@ -171,9 +172,10 @@ impl Examination<'_> {
         &mut self,
         check: &QueryCheck,
     ) -> Result<(Finding, Option<Reply>), ExamineError> {
-        let old = match self.servers.has_old() {
-            true => Some(self.servers.send(Side::Old, &check.request)?),
-            false => None,
+        let old = if self.servers.has_old() {
+            Some(self.servers.send(Side::Old, &check.request)?)
+        } else {
+            None
         };
         let new = self.servers.send(Side::New, &check.request)?;
         let elapsed_ms = |reply: &Reply| reply.elapsed.as_secs_f64() * 1e3;

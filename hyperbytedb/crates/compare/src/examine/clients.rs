@@ -167,14 +167,15 @@ fn build_checks(
             .iter()
             .filter(|probe| is_selected(probe.needs))
         {
-            match probe.variants.is_empty() {
-                true => checks.push(build_check(client, probe, placeholders, "")),
-                false => checks.extend(
+            if probe.variants.is_empty() {
+                checks.push(build_check(client, probe, placeholders, ""))
+            } else {
+                checks.extend(
                     probe
                         .variants
                         .iter()
                         .map(|variant| build_check(client, probe, placeholders, variant)),
-                ),
+                )
             }
         }
     }

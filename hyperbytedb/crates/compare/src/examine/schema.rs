@@ -311,9 +311,10 @@ impl Examination<'_> {
         let mut schema = Schema::default();
         for row in self.query_required_rows(side, "SHOW DATABASES")? {
             let name = row.text("name");
-            let is_selected = match options.databases.is_empty() {
-                true => name != INTERNAL_DATABASE && !name.starts_with(SCRATCH_PREFIX),
-                false => options.databases.iter().any(|selected| selected == name),
+            let is_selected = if options.databases.is_empty() {
+                name != INTERNAL_DATABASE && !name.starts_with(SCRATCH_PREFIX)
+            } else {
+                options.databases.iter().any(|selected| selected == name)
             };
             if is_selected {
                 let database = self.read_database(side, name)?;

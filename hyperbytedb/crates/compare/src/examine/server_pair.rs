@@ -62,10 +62,7 @@ impl<'a> ServerPair<'a> {
 
     /// The server whose schema the checks are built from.
     pub fn reference_side(&self) -> Side {
-        match self.has_old() {
-            true => Side::Old,
-            false => Side::New,
-        }
+        if self.has_old() { Side::Old } else { Side::New }
     }
 
     /// Sends a request to one server.

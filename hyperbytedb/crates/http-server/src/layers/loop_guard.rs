@@ -56,9 +56,10 @@ impl PeerAuth {
         }
         let is_unsecured =
             self.secret.is_empty() && !self.trusts_certificates && !self.auth_enabled;
-        match self.is_authenticated::<C>(headers, extensions) || is_unsecured {
-            true => Ok(Some(Replicated)),
-            false => Err(ForgedReplicationHeader),
+        if self.is_authenticated::<C>(headers, extensions) || is_unsecured {
+            Ok(Some(Replicated))
+        } else {
+            Err(ForgedReplicationHeader)
         }
     }
 

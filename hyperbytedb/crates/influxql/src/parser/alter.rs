@@ -69,9 +69,10 @@ impl Parser<'_> {
     }
 
     fn require_unreserved(&mut self, word: &str) -> Result<()> {
-        match self.accept_unreserved(word) {
-            true => Ok(()),
-            false => Err(self.unexpected(&[word])),
+        if self.accept_unreserved(word) {
+            Ok(())
+        } else {
+            Err(self.unexpected(&[word]))
         }
     }
 

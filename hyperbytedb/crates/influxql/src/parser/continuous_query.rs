@@ -29,11 +29,12 @@ impl Parser<'_> {
         } else {
             (None, None)
         };
-        let backfill = match self.accept_unreserved(BACKFILL) {
-            true => Some(BackfillClause {
+        let backfill = if self.accept_unreserved(BACKFILL) {
+            Some(BackfillClause {
                 condition: self.parse_optional_condition()?,
-            }),
-            false => None,
+            })
+        } else {
+            None
         };
         self.require(Keyword::Begin)?;
         self.require(Keyword::Select)?;

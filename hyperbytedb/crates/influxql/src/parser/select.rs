@@ -56,9 +56,10 @@ impl Parser<'_> {
             let expr = self.parse_field_expr()?;
             let has_alias = self.accept(Keyword::As);
             let keep_field_names = has_alias && self.accept_token(Token::Operator(BinaryOp::Mul));
-            let alias = match has_alias && !keep_field_names {
-                true => super::non_empty(self.parse_ident()?),
-                false => None,
+            let alias = if has_alias && !keep_field_names {
+                super::non_empty(self.parse_ident()?)
+            } else {
+                None
             };
             fields.push(Field {
                 expr,

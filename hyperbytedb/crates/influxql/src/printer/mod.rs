@@ -163,9 +163,10 @@ impl Printer<'_, '_> {
 
     fn field(&mut self, field: &Field) -> fmt::Result {
         self.expr(&field.expr)?;
-        match field.keep_field_names {
-            true => self.text(" AS *"),
-            false => self.optional_name(" AS ", field.alias.as_deref()),
+        if field.keep_field_names {
+            self.text(" AS *")
+        } else {
+            self.optional_name(" AS ", field.alias.as_deref())
         }
     }
 

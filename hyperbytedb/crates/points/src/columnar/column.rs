@@ -101,22 +101,22 @@ fn push(values: &mut Values, item: MsgpackItem<'_>) -> Result<()> {
 }
 
 fn push_text(values: &mut Strings, value: &str) -> Result<()> {
-    match values.data.len() + value.len() <= i32::MAX as usize {
-        true => {
-            values.push(value.as_bytes());
-            Ok(())
-        }
-        false => Err(ColumnarError::new("the strings of the column exceed 2 GiB")),
+    if values.data.len() + value.len() <= i32::MAX as usize {
+        values.push(value.as_bytes());
+        Ok(())
+    } else {
+        Err(ColumnarError::new("the strings of the column exceed 2 GiB"))
     }
 }
 
 /// Rejects NaN and infinity, as line protocol does.
 fn check_finite(value: f64) -> Result<f64> {
-    match value.is_finite() {
-        true => Ok(value),
-        false => Err(ColumnarError::new(format!(
+    if value.is_finite() {
+        Ok(value)
+    } else {
+        Err(ColumnarError::new(format!(
             "{value} is not a finite number"
-        ))),
+        )))
     }
 }
 
@@ -210,12 +210,11 @@ fn unpack(bytes: &[u8], kind: FieldType) -> Result<Values> {
 
 fn split_words(bytes: &[u8]) -> Result<impl Iterator<Item = [u8; 8]>> {
     let (numbers, rest) = bytes.as_chunks::<8>();
-    match rest.is_empty() {
-        true => Ok(numbers.iter().copied()),
-        false => {
-            let message = format!("length of {} bytes is not a multiple of 8", bytes.len());
-            Err(ColumnarError::new(message))
-        }
+    if rest.is_empty() {
+        Ok(numbers.iter().copied())
+    } else {
+        let message = format!("length of {} bytes is not a multiple of 8", bytes.len());
+        Err(ColumnarError::new(message))
     }
 }
 

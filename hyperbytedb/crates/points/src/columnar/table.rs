@@ -123,9 +123,10 @@ fn read_fields(parts: &TableParts<'_>, options: &ColumnarOptions) -> Result<Vec<
         present.is_none_or(|present| present.contains(&true))
     };
     fields.retain(has_value);
-    match fields.is_empty() {
-        true => Err(ColumnarError::new("no field with a value")),
-        false => reject_empty_rows(fields),
+    if fields.is_empty() {
+        Err(ColumnarError::new("no field with a value"))
+    } else {
+        reject_empty_rows(fields)
     }
 }
 
@@ -197,11 +198,12 @@ fn read_timestamps(reader: MsgpackReader<'_>, precision: Precision) -> Result<Ve
 /// # Errors
 /// Names both lengths.
 pub fn check_row_count(rows: usize, actual: usize) -> Result<()> {
-    match rows == actual {
-        true => Ok(()),
-        false => Err(ColumnarError::new(format!(
+    if rows == actual {
+        Ok(())
+    } else {
+        Err(ColumnarError::new(format!(
             "{actual} values for {rows} rows"
-        ))),
+        )))
     }
 }
 

@@ -178,9 +178,10 @@ impl JsonEncoder {
             if let Some(times) = &chunk.times {
                 let from = out.len();
                 // Points of many series share their times.
-                match row > 0 && times[row] == times[row - 1] {
-                    true => out.extend_from_within(last_time),
-                    false => self.write_time(times[row], out),
+                if row > 0 && times[row] == times[row - 1] {
+                    out.extend_from_within(last_time)
+                } else {
+                    self.write_time(times[row], out)
                 }
                 last_time = from..out.len();
                 first = false;

@@ -182,9 +182,10 @@ fn expand_call(
         if matches && accepts_type(function, *data_type) {
             out.push(Field {
                 expr: with_argument(&field.expr, &reference(name, *data_type)),
-                alias: Some(match field.keep_field_names {
-                    true => name.clone(),
-                    false => format!("{}_{name}", field.name()),
+                alias: Some(if field.keep_field_names {
+                    name.clone()
+                } else {
+                    format!("{}_{name}", field.name())
                 }),
                 keep_field_names: false,
             });

@@ -245,9 +245,10 @@ fn simplify_binary(op: BinaryOp, lhs: TypedExpr, rhs: TypedExpr) -> Result<Typed
         compile_regex(pattern)?;
     }
     let combined = TypedExpr {
-        kind: match op.is_condition() {
-            true => OperandKind::Boolean,
-            false => result_kind(op, kinds),
+        kind: if op.is_condition() {
+            OperandKind::Boolean
+        } else {
+            result_kind(op, kinds)
         },
         expr: Expr::Binary {
             op,

@@ -83,9 +83,10 @@ pub fn open_view(
     budget: &ScanBudget,
 ) -> Result<Option<(ReadView, bool)>, QueryError> {
     let time = (scan.time.min, scan.time.max);
-    let view = match budget.reads_retained() {
-        true => engine.read_view_with_expired(&scan.table, time)?,
-        false => engine.read_view(&scan.table, time)?,
+    let view = if budget.reads_retained() {
+        engine.read_view_with_expired(&scan.table, time)?
+    } else {
+        engine.read_view(&scan.table, time)?
     };
     if let Some(start) = budget.start() {
         engine.with_schema(|schema| schema.check_name(&scan.table, start))?;

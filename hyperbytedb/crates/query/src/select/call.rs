@@ -99,9 +99,10 @@ impl CallNode {
                 transform,
                 buckets,
             } => {
-                let mut input_rows = match transform.depends_on_later_rows() {
-                    true => usize::MAX,
-                    false => max_rows.saturating_add(1),
+                let mut input_rows = if transform.depends_on_later_rows() {
+                    usize::MAX
+                } else {
+                    max_rows.saturating_add(1)
                 };
                 loop {
                     let series = input.evaluate_transform_input(leaves, input_rows, budget)?;

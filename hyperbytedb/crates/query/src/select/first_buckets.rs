@@ -98,9 +98,10 @@ fn always_has_value(function: &ReduceFunction) -> bool {
 /// The time range of the first `count` buckets in the statement's order; `None` if that is a large part of all buckets.
 fn narrow_time_range(buckets: &TimeBuckets, count: u64) -> Option<TimeBounds> {
     let TimeBounds { min, max } = buckets.time;
-    let (first, is_open) = match buckets.ascending {
-        true => (min, min <= MIN_TIME),
-        false => (max, max >= MAX_TIME),
+    let (first, is_open) = if buckets.ascending {
+        (min, min <= MIN_TIME)
+    } else {
+        (max, max >= MAX_TIME)
     };
     if buckets.every == 0 || is_open || count > BUCKETS_MAX {
         return None;
@@ -108,15 +109,16 @@ fn narrow_time_range(buckets: &TimeBuckets, count: u64) -> Option<TimeBounds> {
     let start = buckets.window(first).0;
     let last = (1..count).fold(start, |start, _| buckets.next(start));
     let (from, end) = buckets.window(last);
-    let time = match buckets.ascending {
-        true => TimeBounds {
+    let time = if buckets.ascending {
+        TimeBounds {
             min,
             max: max.min(end.saturating_sub(1)),
-        },
-        false => TimeBounds {
+        }
+    } else {
+        TimeBounds {
             min: min.max(from),
             max,
-        },
+        }
     };
     let length = |time: TimeBounds| i128::from(time.max) - i128::from(time.min);
     (length(time) * MIN_RANGE_RATIO <= length(buckets.time)).then_some(time)

@@ -39,9 +39,10 @@ fn count_column_name(target: &CountTarget<'_>, statement: &ShowCardinality) -> &
         && !statement.exact
         && statement.dimensions.is_empty()
         && (statement.limit, statement.offset) == (0, 0);
-    match is_estimated {
-        true => "cardinality estimation",
-        false => "count",
+    if is_estimated {
+        "cardinality estimation"
+    } else {
+        "count"
     }
 }
 

@@ -367,9 +367,10 @@ fn without_fields(filter: &SeriesFilter, is_field: &dyn Fn(&str) -> bool) -> Ser
         comparison => {
             let mut keys = Vec::new();
             collect_keys(comparison, &mut keys);
-            match keys.iter().any(|key| is_field(key)) {
-                true => SeriesFilter::Const(true),
-                false => comparison.clone(),
+            if keys.iter().any(|key| is_field(key)) {
+                SeriesFilter::Const(true)
+            } else {
+                comparison.clone()
             }
         }
     }
@@ -384,9 +385,10 @@ fn without_tag_key(filter: &SeriesFilter) -> SeriesFilter {
         comparison => {
             let mut keys = Vec::new();
             collect_keys(comparison, &mut keys);
-            match keys.iter().any(|key| key == TAG_KEY) {
-                true => SeriesFilter::Const(true),
-                false => comparison.clone(),
+            if keys.iter().any(|key| key == TAG_KEY) {
+                SeriesFilter::Const(true)
+            } else {
+                comparison.clone()
             }
         }
     }

@@ -120,9 +120,10 @@ pub fn time_range(
             "BACKFILL accepts only conditions on time, such as time >= now() - 30d, not {other_condition}"
         )));
     }
-    let to_ns = match times.has_max {
-        true => times.max.saturating_add(1).min(now),
-        false => now,
+    let to_ns = if times.has_max {
+        times.max.saturating_add(1).min(now)
+    } else {
+        now
     };
     if times.has_min && times.min >= to_ns {
         return Err(QueryError::Invalid(

@@ -88,9 +88,10 @@ Ok(())
 /// Checks that a measurement has a series, in one policy or another.
 fn check_measurement(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {
     let tables = schema.measurement_tables(database, name);
-    match tables.iter().any(|table| table.series_count() > 0) {
-        true => Ok(()),
-        false => Err(measurement_not_found(database, name)),
+    if tables.iter().any(|table| table.series_count() > 0) {
+        Ok(())
+    } else {
+        Err(measurement_not_found(database, name))
     }
 }
 
@@ -114,12 +115,13 @@ fn check_back_reference(
             && source.database != target
             && [source.database.as_deref(), target.as_deref()].contains(&Some(database));
     });
-    match is_linked {
-        true => Err(QueryError::Invalid(format!(
+    if is_linked {
+        Err(QueryError::Invalid(format!(
             "a continuous query writes {name:?} into :MEASUREMENT of another database: create it with a named \
              target first"
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

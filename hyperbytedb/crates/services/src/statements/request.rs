@@ -345,9 +345,10 @@ impl<'a> RequestExecution<'a> {
 
     /// Encodes rows and sends them once there are enough.
     fn encode(&mut self, chunk: &SeriesChunk) {
-        let (rows_max, bytes_min) = match self.request.chunked {
-            true => (usize::MAX, 0),
-            false => (SLICE_ROWS, CHUNK_BYTES),
+        let (rows_max, bytes_min) = if self.request.chunked {
+            (usize::MAX, 0)
+        } else {
+            (SLICE_ROWS, CHUNK_BYTES)
         };
         let mut encode_slice = |slice: &SeriesChunk| {
             self.encoder.write_chunk(slice, &mut self.stream.buffer);

@@ -121,9 +121,10 @@ impl ShardIds {
         let tables = databases.iter().map(|database| {
             let mut rows = TableBuilder::new(database, &COLUMNS);
             for shard in shards.iter().filter(|shard| shard.database == *database) {
-                let expiry = match shard.expiry > shard.end {
-                    true => rfc3339(shard.expiry),
-                    false => String::new(),
+                let expiry = if shard.expiry > shard.end {
+                    rfc3339(shard.expiry)
+                } else {
+                    String::new()
                 };
                 rows.push(vec![
                     count(shard.id),

@@ -27,9 +27,10 @@ pub fn create(
     }
     let existing = engine.with_schema(|schema| schema.user(&create.name).cloned());
     if let Ok(user) = existing {
-        let same_password = match create.is_hash {
-            true => create.password == user.hash,
-            false => auth::verify(&create.password, &user.hash),
+        let same_password = if create.is_hash {
+            create.password == user.hash
+        } else {
+            auth::verify(&create.password, &user.hash)
         };
         let same = user.admin == create.admin && same_password;
         return if same {
@@ -38,9 +39,10 @@ pub fn create(
             Err(StorageError::UserExists.into())
         };
     }
-    let hash = match create.is_hash {
-        true => create.password.clone(),
-        false => hash(&create.password)?,
+    let hash = if create.is_hash {
+        create.password.clone()
+    } else {
+        hash(&create.password)?
     };
     Ok(changes.apply(&SchemaChange::CreateUser {
         name: create.name.clone(),

@@ -137,9 +137,10 @@ impl SubscriptionDestination {
     async fn send_datagrams(&self, lines: &[u8]) -> Result<(), String> {
         let (host, port) = http_client::host_and_port(&self.url)?;
         let sending = async {
-            let socket = match host.starts_with('[') {
-                true => UdpSocket::bind("[::]:0").await?,
-                false => UdpSocket::bind("0.0.0.0:0").await?,
+            let socket = if host.starts_with('[') {
+                UdpSocket::bind("[::]:0").await?
+            } else {
+                UdpSocket::bind("0.0.0.0:0").await?
             };
             socket
                 .connect((host.trim_matches(['[', ']']), port))

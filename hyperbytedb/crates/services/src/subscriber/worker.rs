@@ -62,9 +62,10 @@ impl DeliveryWorker {
             authorities: settings.authorities.clone(),
         };
         let paths = files.paths();
-        let tls = match paths.is_empty() {
-            true => None,
-            false => Some(Arc::new(files.config(&PemContents::read(&paths)?, None)?)),
+        let tls = if paths.is_empty() {
+            None
+        } else {
+            Some(Arc::new(files.config(&PemContents::read(&paths)?, None)?))
         };
         *subscriber.0.tasks.lock() = Some(DeliveryTasks {
             settings,

@@ -179,9 +179,10 @@ impl WriteState {
             let database = schema.write_target(database, self.engine.now_ns());
             database.is_ok_and(|database| database.policy(policy).is_ok())
         });
-        match is_known {
-            true => Ok(()),
-            false => Ok(cluster.catch_up().await?),
+        if is_known {
+            Ok(())
+        } else {
+            Ok(cluster.catch_up().await?)
         }
     }
 

@@ -122,9 +122,10 @@ fn column_values(column: &Column) -> Values {
             let texts = values.as_string::<i32>();
             let mut strings = Strings::default();
             for row in 0..texts.len() {
-                strings.push(match texts.is_null(row) {
-                    true => &[],
-                    false => texts.value(row).as_bytes(),
+                strings.push(if texts.is_null(row) {
+                    &[]
+                } else {
+                    texts.value(row).as_bytes()
                 });
             }
             Values::String(strings)

@@ -199,9 +199,10 @@ fn read_columns(file: &mut FileEntry, footer: &Footer) -> std::result::Result<()
     let mut columns = schema.columns().iter();
     file.has_versions = columns.any(|column| column.name() == VERSION_COLUMN);
     file.max_version = Version(high);
-    file.min_version = match file.has_versions {
-        true => Version(low),
-        false => Version(high),
+    file.min_version = if file.has_versions {
+        Version(low)
+    } else {
+        Version(high)
     };
     Ok(())
 }

@@ -125,9 +125,10 @@ pub fn restore_from(
 }
 
 fn write_if_full(catalog: &Catalog, changes: &mut CatalogTransaction) -> Result<()> {
-    match changes.bytes() >= BATCH_BYTES {
-        true => catalog.prepare(std::mem::take(changes)),
-        false => Ok(()),
+    if changes.bytes() >= BATCH_BYTES {
+        catalog.prepare(std::mem::take(changes))
+    } else {
+        Ok(())
     }
 }
 

@@ -191,9 +191,10 @@ impl Policy {
     /// a day, so that files expire about when shards would.
     #[must_use]
     pub fn partition_ns(&self, max_partition_ns: i64) -> i64 {
-        match self.shard_duration_ns < DAY_NS {
-            true => max_partition_ns.min(HOUR_NS),
-            false => max_partition_ns,
+        if self.shard_duration_ns < DAY_NS {
+            max_partition_ns.min(HOUR_NS)
+        } else {
+            max_partition_ns
         }
     }
 

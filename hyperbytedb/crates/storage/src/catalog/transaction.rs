@@ -85,17 +85,19 @@ impl CatalogTransaction {
 
     /// Records whether anything was ever created here.
     pub fn set_new(&mut self, is_new: bool) {
-        match is_new {
-            true => self.batch.put([NEW], []),
-            false => self.batch.delete([NEW]),
+        if is_new {
+            self.batch.put([NEW], [])
+        } else {
+            self.batch.delete([NEW])
         }
     }
 
     /// Records whether this node has yet to finish its initial sync.
     pub fn syncing(&mut self, is_syncing: bool) {
-        match is_syncing {
-            true => self.batch.put([SYNCING], []),
-            false => self.batch.delete([SYNCING]),
+        if is_syncing {
+            self.batch.put([SYNCING], [])
+        } else {
+            self.batch.delete([SYNCING])
         }
     }
 

@@ -133,9 +133,10 @@ fn attribute_error(
         .filter(is_cause)
         .map(|file| file.path.clone())
         .collect();
-    match files.is_empty() {
-        true => CompactionError::Failed(error),
-        false => CompactionError::CorruptInput { files, error },
+    if files.is_empty() {
+        CompactionError::Failed(error)
+    } else {
+        CompactionError::CorruptInput { files, error }
     }
 }
 
@@ -274,9 +275,10 @@ impl<'a> OutputWriters<'a> {
                 0 => 0,
                 index => times.partition_point(|time| *time < boundary(index)),
             };
-            let to = match index + 1 == self.writers.len() {
-                true => times.len(),
-                false => times.partition_point(|time| *time < boundary(index + 1)),
+            let to = if index + 1 == self.writers.len() {
+                times.len()
+            } else {
+                times.partition_point(|time| *time < boundary(index + 1))
             };
             if from < to {
                 ranges.push(range.start + from..range.start + to);
@@ -337,9 +339,10 @@ impl<'a> OutputWriters<'a> {
             keep_versions,
             group_rows: ROW_GROUP_ROWS,
             group_bytes: self.group_bytes,
-            clean_seq: match Invariant::PurgeOnlyEarlierDeletes.is_broken_by(&*self.state.faults) {
-                false => self.inputs.clean_seq,
-                true => self.inputs.clean_seq + 1,
+            clean_seq: if Invariant::PurgeOnlyEarlierDeletes.is_broken_by(&*self.state.faults) {
+                self.inputs.clean_seq + 1
+            } else {
+                self.inputs.clean_seq
             },
             partition_ns: (self.layout.length > self.partition_ns).then_some(self.partition_ns),
         }

@@ -67,9 +67,10 @@ impl<'a> Throttle<'a> {
         if !is_full && !state.flush.running.is_locked() {
             return Ok(false);
         }
-        match state.flush.has_failed.load(Ordering::Relaxed) {
-            true => Err(CompactionError::Cancelled),
-            false => Ok(true),
+        if state.flush.has_failed.load(Ordering::Relaxed) {
+            Err(CompactionError::Cancelled)
+        } else {
+            Ok(true)
         }
     }
 }

@@ -220,15 +220,14 @@ fn check_disk_space(
     let inputs = inner.files.iter();
     let inputs = inputs.filter(|file| job.inputs.contains(&file.id));
     let bytes = inputs.map(|file| file.bytes).sum();
-    match state.disks.has_space_for(&state.config.data_dir, bytes) {
-        true => Ok(()),
-        false => {
-            let message = format!(
-                "not enough disk space: compaction needs {} MiB",
-                bytes >> 20
-            );
-            Err(StorageError::Stopped(message).into())
-        }
+    if state.disks.has_space_for(&state.config.data_dir, bytes) {
+        Ok(())
+    } else {
+        let message = format!(
+            "not enough disk space: compaction needs {} MiB",
+            bytes >> 20
+        );
+        Err(StorageError::Stopped(message).into())
     }
 }
 
@@ -257,9 +256,10 @@ fn limits_for(state: &EngineState, table: &Table, is_forced: bool) -> Option<Com
     Some(CompactionLimits {
         min_files: config.files_min,
         target_bytes: config.target_bytes,
-        idle_ms: match is_forced {
-            true => 0,
-            false => u64::try_from(config.idle_time.as_millis()).unwrap_or(u64::MAX),
+        idle_ms: if is_forced {
+            0
+        } else {
+            u64::try_from(config.idle_time.as_millis()).unwrap_or(u64::MAX)
         },
         max_series: (config.memory_per_compaction() / 4 / SERIES_BYTES) as u64,
         partition_ns: policy.partition_ns(state.config.layout.partition_ns),

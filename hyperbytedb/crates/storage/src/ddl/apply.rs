@@ -200,9 +200,10 @@ fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRej
         ..previous
     };
     // Entries without a request come from the consensus layer itself.
-    let earlier_result = match entry.request_id.is_empty() {
-        true => None,
-        false => state.applied.result(&entry.request_id),
+    let earlier_result = if entry.request_id.is_empty() {
+        None
+    } else {
+        state.applied.result(&entry.request_id)
     };
     let change = match &entry.content {
         _ if earlier_result.is_some() => None,

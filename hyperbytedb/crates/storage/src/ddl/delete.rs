@@ -196,9 +196,10 @@ pub(crate) fn watch_tables(
     tables: Vec<Arc<Table>>,
 ) -> Vec<WatchedTable> {
     // An older row that arrives now may lie outside of the deleted times, or have other fields.
-    let after = match tombstone.tombstone.hides_all_older() {
-        true => tombstone.tombstone.version,
-        false => Version::ZERO,
+    let after = if tombstone.tombstone.hides_all_older() {
+        tombstone.tombstone.version
+    } else {
+        Version::ZERO
     };
     let watched = tables.into_iter().map(|table| {
         let watch = table.write().watch(after);
@@ -254,9 +255,10 @@ fn clean_up_after_delete(
             free_emptied_columns(state, table)?;
         }
         let matched = table.read().series.select(tombstone.filter());
-        match hides_all {
-            true => remove_unwritten_series(state, table, watch, &matched)?,
-            false => remove_empty_series(state, table, watch, matched)?,
+        if hides_all {
+            remove_unwritten_series(state, table, watch, &matched)?
+        } else {
+            remove_empty_series(state, table, watch, matched)?
         }
     }
     tombstone.mark_index_cleaned();

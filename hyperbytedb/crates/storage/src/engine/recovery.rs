@@ -148,9 +148,10 @@ fn clean_up_deletes(state: &EngineState) {
     for database in schema.stored_names() {
         for tombstone in schema.tombstones(database) {
             let mut unreadable = unreadable.iter().filter(|name| name.database == *database);
-            match unreadable.any(|name| tombstone.applies_to_table(name)) {
-                true => tombstone.mark_cleanup_blocked(),
-                false => tombstone.mark_index_cleaned(),
+            if unreadable.any(|name| tombstone.applies_to_table(name)) {
+                tombstone.mark_cleanup_blocked()
+            } else {
+                tombstone.mark_index_cleaned()
             }
         }
     }
@@ -296,9 +297,10 @@ fn replay(state: &EngineState, flushed: u64, is_matching_wal: bool) -> Result<()
                 .lock()
                 .replay(header.origin, entry.gap);
         }
-        match header.replicated {
-            true => state.observe_remote_version(header.stamp.version),
-            false => state.clock.observe(header.stamp.version),
+        if header.replicated {
+            state.observe_remote_version(header.stamp.version)
+        } else {
+            state.clock.observe(header.stamp.version)
         }
         replay_entry(state, entry);
         Ok(())

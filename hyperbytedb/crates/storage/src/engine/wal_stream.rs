@@ -168,9 +168,10 @@ impl Engine {
         let flushed = self.positions().flushed;
         // A flush truncates all entries acknowledged by then. This truncates the ones that were acknowledged too late
         // for it.
-        match previous < flushed && position >= flushed {
-            true => truncate(&self.state),
-            false => Ok(()),
+        if previous < flushed && position >= flushed {
+            truncate(&self.state)
+        } else {
+            Ok(())
         }
     }
 }

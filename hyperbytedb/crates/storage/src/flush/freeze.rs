@@ -43,9 +43,10 @@ pub(crate) fn freeze(state: &EngineState) -> (WalState, Vec<FrozenTable>) {
     let wal_state = WalState {
         position: positions.visible,
         watermarks: state.replication.watermarks.lock().clone(),
-        purged_below: match state.config.layout.keep_versions {
-            true => state.applied.record().purged_below,
-            false => Version(u64::MAX),
+        purged_below: if state.config.layout.keep_versions {
+            state.applied.record().purged_below
+        } else {
+            Version(u64::MAX)
         },
     };
     (wal_state, frozen)

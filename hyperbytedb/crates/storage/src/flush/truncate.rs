@@ -42,9 +42,10 @@ pub(crate) fn truncate(state: &EngineState) -> Result<()> {
 fn forced_truncation_position(state: &EngineState, stream: &ReplicationSource) -> Result<u64> {
     let now_millis = u64::try_from(state.clock.now_ns() / NS_PER_MS).unwrap_or(0);
     let age = u64::try_from(stream.config.retain_age_max.as_millis()).unwrap_or(u64::MAX);
-    let bytes_max = match state.disks.is_low_on_space() {
-        true => 0,
-        false => stream.config.retain_bytes_max,
+    let bytes_max = if state.disks.is_low_on_space() {
+        0
+    } else {
+        stream.config.retain_bytes_max
     };
     state
         .wal

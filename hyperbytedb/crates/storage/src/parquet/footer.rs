@@ -306,20 +306,21 @@ fn read_footer(
         .map_err(|error| file.read_error().to_storage_error(path, error))?;
     let text = find_metadata_value(&metadata, SERIES_KEY);
     let intervals = find_metadata_value(&metadata, INTERVALS_KEY);
-    let decoded = match with_series {
-        true => text.and_then(|text| {
+    let decoded = if with_series {
+        text.and_then(|text| {
             let series = series_ranges::decode(text)?;
             let sorted = series.is_sorted();
             let intervals = intervals.map(|text| Intervals::decode(text, series.spans()));
             Some((series, sorted, intervals))
-        }),
-        false => text.and_then(|text| {
+        })
+    } else {
+        text.and_then(|text| {
             let mut spans = SeriesSpans::new(text)?;
             let intervals = intervals.map(|text| Intervals::decode(text, &mut spans));
             // Without intervals, the remaining series must still be read.
             spans.by_ref().for_each(drop);
             (!spans.is_corrupt).then(|| (SeriesList::default(), spans.sorted, intervals))
-        }),
+        })
     };
     let (series, sorted, intervals) = decoded.ok_or_else(|| {
         corruption_error(path, "series list in the footer is missing or unreadable")

@@ -117,9 +117,10 @@ impl ChunkPageWriter {
         statistics: Option<Statistics>,
     ) -> Result<EncodedChunk, ParquetError> {
         let metadata = self.metadata(column, statistics)?;
-        let column_index: Option<ColumnIndexMetaData> = match index.valid() {
-            true => Some(index.build()?),
-            false => None,
+        let column_index: Option<ColumnIndexMetaData> = if index.valid() {
+            Some(index.build()?)
+        } else {
+            None
         };
         let close_result = ColumnCloseResult {
             bytes_written: metadata.compressed_size() as u64,

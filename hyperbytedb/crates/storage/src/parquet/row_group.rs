@@ -75,9 +75,10 @@ pub fn write<W: Write + Send>(
             group.append_column(&chunk.bytes, chunk.close_result)?;
             continue;
         }
-        let page_rows = match schemas.tags.contains(&index) {
-            true => TAG_PAGE_ROWS,
-            false => PAGE_ROWS,
+        let page_rows = if schemas.tags.contains(&index) {
+            TAG_PAGE_ROWS
+        } else {
+            PAGE_ROWS
         };
         if let Some(chunk) = tags::write(&descriptor, &values, page_rows)? {
             group.append_column(&chunk.bytes, chunk.close_result)?;

@@ -71,9 +71,10 @@ pub fn write(
         let bounds = page_values.fold(first..first, |bounds, name| {
             bounds.start.min(name)..bounds.end.max(name)
         });
-        match bounds.start.len().max(bounds.end.len()) <= MAX_BOUND_BYTES {
-            true => index.append(false, bounds.start.into(), bounds.end.into(), 0),
-            false => index.to_invalid(),
+        if bounds.start.len().max(bounds.end.len()) <= MAX_BOUND_BYTES {
+            index.append(false, bounds.start.into(), bounds.end.into(), 0)
+        } else {
+            index.to_invalid()
         }
         chunk_bounds = Some(match chunk_bounds {
             Some(previous) => previous.start.min(bounds.start)..previous.end.max(bounds.end),

@@ -171,13 +171,12 @@ impl<'a> GroupColumns<'a> {
         Self {
             spec,
             group,
-            series: match spec.tags.is_empty() {
-                true => Vec::new(),
-                false => {
-                    let series = group.ranges.iter().map(tags_and_rows);
-                    // The first series may have ended with the previous group.
-                    series.filter(|(_, rows)| *rows > 0).collect()
-                }
+            series: if spec.tags.is_empty() {
+                Vec::new()
+            } else {
+                let series = group.ranges.iter().map(tags_and_rows);
+                // The first series may have ended with the previous group.
+                series.filter(|(_, rows)| *rows > 0).collect()
             },
         }
     }

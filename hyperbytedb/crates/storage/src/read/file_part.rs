@@ -76,9 +76,10 @@ impl FilePart {
                     ranges.push(first_or_last_rows(range, from_end, count));
                 }
             };
-            match from_end {
-                true => series_ranges.iter().rev().for_each(&mut take),
-                false => series_ranges.iter().for_each(&mut take),
+            if from_end {
+                series_ranges.iter().rev().for_each(&mut take)
+            } else {
+                series_ranges.iter().for_each(&mut take)
             }
             if from_end {
                 ranges[start..].reverse();

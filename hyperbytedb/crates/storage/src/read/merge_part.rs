@@ -92,9 +92,10 @@ impl ReadView {
             ..ReadPlan::default()
         };
         for group in groups {
-            match group.files.is_empty() {
-                true => plan.windows.extend(group.windows),
-                false => self.add_group(group, max_rows, &mut plan)?,
+            if group.files.is_empty() {
+                plan.windows.extend(group.windows)
+            } else {
+                self.add_group(group, max_rows, &mut plan)?
             }
         }
         Ok(plan)

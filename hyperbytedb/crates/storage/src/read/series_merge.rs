@@ -271,18 +271,17 @@ impl<'a> MergeSource<'a> {
             .filter(|(_, column)| has_column(&column.physical));
         let columns = columns.map(|(id, column)| (id, column.physical.clone()));
         let mut reader = spec.data.series_reader(file, &footer)?;
-        let series = match footer.is_sorted() {
-            true => FileSeries::Sorted(Box::new(reader)),
-            false => {
-                let mut entries = Vec::new();
-                while let Some((key, span)) = reader.current() {
-                    entries.push((key.to_vec(), span));
-                    let advanced = reader.advance();
-                    advanced.ok_or_else(|| spec.data.corrupt_series_error(file))?;
-                }
-                entries.sort_unstable_by(|a, b| b.0.cmp(&a.0));
-                FileSeries::Buffered(entries)
+        let series = if footer.is_sorted() {
+            FileSeries::Sorted(Box::new(reader))
+        } else {
+            let mut entries = Vec::new();
+            while let Some((key, span)) = reader.current() {
+                entries.push((key.to_vec(), span));
+                let advanced = reader.advance();
+                advanced.ok_or_else(|| spec.data.corrupt_series_error(file))?;
             }
+            entries.sort_unstable_by(|a, b| b.0.cmp(&a.0));
+            FileSeries::Buffered(entries)
         };
         Ok(Self::File {
             file,

@@ -72,9 +72,10 @@ impl PointSources<'_> {
             .any(|resolved| resolved.definition.fields().is_some() && resolved.applies_to_run(run));
         for series_rows in run.series_rows(use_lookup.then_some(candidates)) {
             let (id, range) = (series_rows.series, series_rows.rows());
-            let is_visible = match drops_field {
-                true => self.has_visible_value(&run.rows, id, range.start, range.end),
-                false => self.has_visible_row(&run.rows, id, range.start, range.end),
+            let is_visible = if drops_field {
+                self.has_visible_value(&run.rows, id, range.start, range.end)
+            } else {
+                self.has_visible_row(&run.rows, id, range.start, range.end)
             };
             if candidates.contains(id) && is_visible {
                 result.insert(id);
@@ -161,9 +162,10 @@ impl PointSources<'_> {
                 .any(|tombstone| tombstone.has_field(&column.name))
                 && has_no_nulls(&footer, &column.physical) == Some(true)
         });
-        let undecided = match dropped.is_empty() || has_dense_field {
-            true => self.add_ranges(file, &footer, candidates, result),
-            false => candidates.clone(),
+        let undecided = if dropped.is_empty() || has_dense_field {
+            self.add_ranges(file, &footer, candidates, result)
+        } else {
+            candidates.clone()
         };
         if undecided.is_empty() {
             return Ok(());

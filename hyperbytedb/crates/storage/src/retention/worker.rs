@@ -13,9 +13,10 @@ const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// intervals, until told to stop.
 pub(crate) fn retention_loop(state: &EngineState) {
     let signal = &state.retention.signal;
-    let scope = match state.config.retention.enabled {
-        true => RemovalScope::DeletedOrExpired,
-        false => RemovalScope::Deleted,
+    let scope = if state.config.retention.enabled {
+        RemovalScope::DeletedOrExpired
+    } else {
+        RemovalScope::Deleted
     };
     while !signal.is_stopped() {
         let calls = signal.generation();

@@ -293,9 +293,10 @@ fn decode_rows(payload: &[u8]) -> std::result::Result<(Batch, RowVersions), Stri
         let values = (*flag != 0).then(|| take_versions(&mut rest)).transpose()?;
         versions.values.push(values);
     }
-    match rest.is_empty() {
-        true => Ok((batch, versions)),
-        false => Err("unexpected bytes after the version data".to_string()),
+    if rest.is_empty() {
+        Ok((batch, versions))
+    } else {
+        Err("unexpected bytes after the version data".to_string())
     }
 }
 

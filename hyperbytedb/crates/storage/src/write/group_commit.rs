@@ -299,11 +299,12 @@ fn publish(state: &EngineState, position: u64, pending: PendingEntry) -> Vec<Arc
         }
     }
     if header.replicated {
-        let gap = match header.is_marker {
-            true => wal::decode_entry(&pending.entry)
+        let gap = if header.is_marker {
+            wal::decode_entry(&pending.entry)
                 .ok()
-                .and_then(|entry| entry.gap),
-            false => None,
+                .and_then(|entry| entry.gap)
+        } else {
+            None
         };
         state
             .replication

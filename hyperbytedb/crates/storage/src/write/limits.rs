@@ -137,9 +137,10 @@ fn enforce_cardinality_limits<'a>(
         && !bounds.has_capacity(schema, database, batch_series, limits.max_series);
     let mut additions = BatchAdditions {
         limits,
-        series: match check_series {
-            true => Some(schema.series_count(database)),
-            false => None,
+        series: if check_series {
+            Some(schema.series_count(database))
+        } else {
+            None
         },
         keys: HashSet::new(),
         values: BTreeMap::new(),

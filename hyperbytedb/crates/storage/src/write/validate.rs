@@ -145,9 +145,10 @@ pub fn drop_conflicts(
     let mut types = ShardGroupTypes {
         inner,
         rules,
-        floats: match rules.widen_integers {
-            true => float_fields(inner, &ambiguous, tables),
-            false => BTreeSet::new(),
+        floats: if rules.widen_integers {
+            float_fields(inner, &ambiguous, tables)
+        } else {
+            BTreeSet::new()
         },
         cache: BTreeMap::new(),
         last_lookup: None,
@@ -277,11 +278,12 @@ impl ShardGroupTypes<'_> {
             self.inner.has_values(**id, group) || !self.inner.has_values(**id, ALL_TIME)
         });
         let types = present.map(|id| self.inner.columns[*id as usize].field_type);
-        let default_type =
-            match self.floats.contains(name) && is_widening(incoming, FieldType::Float) {
-                true => FieldType::Float,
-                false => incoming,
-            };
+        let default_type = if self.floats.contains(name) && is_widening(incoming, FieldType::Float)
+        {
+            FieldType::Float
+        } else {
+            incoming
+        };
         let field_type = types.min().unwrap_or(default_type);
         self.cache.insert(key, field_type);
         field_type

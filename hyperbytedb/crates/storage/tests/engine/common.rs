@@ -32,11 +32,10 @@ pub fn list_files_recursively(directory: &Path) -> BTreeSet<PathBuf> {
     // Empty directories may be removed meanwhile.
     for entry in std::fs::read_dir(directory).into_iter().flatten() {
         let path = entry.unwrap().path();
-        match path.is_dir() {
-            true => files.extend(list_files_recursively(&path)),
-            false => {
-                files.insert(path);
-            }
+        if path.is_dir() {
+            files.extend(list_files_recursively(&path))
+        } else {
+            files.insert(path);
         }
     }
     files

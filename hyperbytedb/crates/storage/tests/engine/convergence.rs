@@ -190,9 +190,10 @@ fn history(operations: &[Operation]) -> impl Strategy<Value = History> + use<> {
     let writes: Vec<usize> = (0..kinds.len())
         .filter(|index| matches!(kinds[*index], OperationKind::Write { .. }))
         .collect();
-    let repeats = match writes.is_empty() {
-        true => Just(Vec::new()).boxed(),
-        false => prop::collection::vec(prop::sample::select(writes), 0..4).boxed(),
+    let repeats = if writes.is_empty() {
+        Just(Vec::new()).boxed()
+    } else {
+        prop::collection::vec(prop::sample::select(writes), 0..4).boxed()
     };
     let count = kinds.len();
     let order = repeats.prop_flat_map(move |repeats| {
@@ -216,9 +217,12 @@ fn legal_order(kinds: &[OperationKind], order: Vec<usize>) -> Vec<usize> {
     let mut changes = (0..kinds.len()).filter(|index| is_change(*index));
     let mut ordered: Vec<usize> = order
         .into_iter()
-        .map(|index| match is_change(index) {
-            true => changes.next().unwrap_or(index),
-            false => index,
+        .map(|index| {
+            if is_change(index) {
+                changes.next().unwrap_or(index)
+            } else {
+                index
+            }
         })
         .collect();
     let recreations = (0..kinds.len()).filter(|index| {
@@ -260,9 +264,10 @@ fn model(operations: &[Operation]) -> BTreeMap<ValueKey, Value> {
                 // Within one batch, the later point wins.
                 let mut written = BTreeMap::new();
                 for point in points {
-                    let field = match point.float {
-                        true => format!("{}:float", FIELDS[point.field]),
-                        false => format!("{}:integer", FIELDS[point.field]),
+                    let field = if point.float {
+                        format!("{}:float", FIELDS[point.field])
+                    } else {
+                        format!("{}:integer", FIELDS[point.field])
                     };
                     let key = (
                         *policy,
@@ -351,9 +356,10 @@ fn has_host(series: &str, host: usize) -> bool {
 }
 
 fn point_value(point: &WrittenPoint) -> Value {
-    match point.float {
-        true => Value::Float((point.value as f64).to_bits()),
-        false => Value::Int(point.value),
+    if point.float {
+        Value::Float((point.value as f64).to_bits())
+    } else {
+        Value::Int(point.value)
     }
 }
 
@@ -416,9 +422,10 @@ fn apply(engine: &Engine, operation: &Operation, replicated: bool) {
             measurement,
             points,
         } => {
-            let origin = match replicated {
-                true => WriteOrigin::Replicated { node: 2, version },
-                false => WriteOrigin::Local,
+            let origin = if replicated {
+                WriteOrigin::Replicated { node: 2, version }
+            } else {
+                WriteOrigin::Local
             };
             write(engine, *policy, build_batch(*measurement, points), origin);
         }
@@ -438,16 +445,18 @@ fn apply(engine: &Engine, operation: &Operation, replicated: bool) {
                 series: &series,
                 time: *time,
             };
-            match replicated {
-                true => versioned.delete(&delete).unwrap(),
-                false => engine.delete(&delete).unwrap(),
+            if replicated {
+                versioned.delete(&delete).unwrap()
+            } else {
+                engine.delete(&delete).unwrap()
             }
         }
         OperationKind::DropMeasurement(measurement) => {
             let name = MEASUREMENTS[*measurement];
-            match replicated {
-                true => versioned.drop_measurement("db", name).unwrap(),
-                false => engine.drop_measurement("db", name).unwrap(),
+            if replicated {
+                versioned.drop_measurement("db", name).unwrap()
+            } else {
+                engine.drop_measurement("db", name).unwrap()
             };
         }
         OperationKind::DropFields {
@@ -456,16 +465,18 @@ fn apply(engine: &Engine, operation: &Operation, replicated: bool) {
         } => {
             let name = MEASUREMENTS[*measurement];
             let fields: Vec<&str> = fields.iter().map(|field| FIELDS[*field]).collect();
-            match replicated {
-                true => versioned.drop_fields("db", name, &fields).unwrap(),
-                false => engine.drop_fields("db", name, &fields).unwrap(),
+            if replicated {
+                versioned.drop_fields("db", name, &fields).unwrap()
+            } else {
+                engine.drop_fields("db", name, &fields).unwrap()
             };
         }
         OperationKind::RecreateDatabase => {
             engine.drop_database("db").unwrap();
-            match replicated {
-                true => versioned.create_database("db", None).unwrap(),
-                false => engine.create_database("db", None).unwrap(),
+            if replicated {
+                versioned.create_database("db", None).unwrap()
+            } else {
+                engine.create_database("db", None).unwrap()
             }
             create_second_policy(engine, replicated.then_some(version));
         }

@@ -622,9 +622,10 @@ impl ModelRun<'_> {
             let failed = match random_step(rng, self.now()) {
                 HistoryStep::Change(change) => {
                     let result = apply_change(&engine, &change);
-                    match result.is_ok() {
-                        true => self.model.lock().apply(&change, self.now()),
-                        false => interrupted = Some(change),
+                    if result.is_ok() {
+                        self.model.lock().apply(&change, self.now())
+                    } else {
+                        interrupted = Some(change);
                     }
                     result.is_err()
                 }

@@ -109,9 +109,10 @@ impl DurableState {
         for path in entries(directory) {
             let is_durable = synced.is_some_and(|names| names.get(&path) == Some(&inode(&path)));
             if !is_durable && rng.below(2) == 0 {
-                match path.is_dir() {
-                    true => fs::remove_dir_all(&path).unwrap(),
-                    false => fs::remove_file(&path).unwrap(),
+                if path.is_dir() {
+                    fs::remove_dir_all(&path).unwrap()
+                } else {
+                    fs::remove_file(&path).unwrap()
                 }
             } else if path.is_dir() {
                 self.lose_unsynced_entries(&path, rng);

@@ -44,9 +44,10 @@ fn race(
                         rng_state = rng_state
                             .wrapping_mul(6_364_136_223_846_793_005)
                             .wrapping_add(1);
-                        match thread < WRITERS {
-                            true => write(thread, next.fetch_add(1, Ordering::SeqCst)),
-                            false => drop(thread, rng_state >> 33),
+                        if thread < WRITERS {
+                            write(thread, next.fetch_add(1, Ordering::SeqCst))
+                        } else {
+                            drop(thread, rng_state >> 33)
                         }
                     }
                     if barrier.wait().is_leader() {

@@ -76,9 +76,10 @@ fn stored_watermark(outcome: storage::Result<ReplicateResult>) -> u64 {
 fn fieldless_point_registers_series_only_without_cluster() {
     for (in_cluster, expected) in [(false, 1), (true, 0)] {
         let directory = tempfile::tempdir().unwrap();
-        let engine = match in_cluster {
-            true => open_node(directory.path(), 1),
-            false => open(directory.path(), |_| {}),
+        let engine = if in_cluster {
+            open_node(directory.path(), 1)
+        } else {
+            open(directory.path(), |_| {})
         };
         let mut fieldless = batch("m", &[("a", 1, &[("v", float(1.0))])]);
         for table in &mut fieldless.tables {

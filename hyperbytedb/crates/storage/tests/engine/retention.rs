@@ -105,9 +105,10 @@ impl TestNode {
     /// The number of points that continuous queries see (`all_retained`), or that other queries see.
     fn rows(&self, policy: &str, measurement: &str, all_retained: bool) -> usize {
         let (table, all_time) = (table_name(policy, measurement), (i64::MIN, i64::MAX));
-        let view = match all_retained {
-            true => self.engine.read_view_with_expired(&table, all_time),
-            false => self.engine.read_view(&table, all_time),
+        let view = if all_retained {
+            self.engine.read_view_with_expired(&table, all_time)
+        } else {
+            self.engine.read_view(&table, all_time)
         };
         let Some(view) = view.unwrap() else {
             return 0;

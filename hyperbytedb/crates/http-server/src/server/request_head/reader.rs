@@ -124,9 +124,10 @@ impl<T: AsyncRead> HeadReader<T> {
         }
         let mut rest = unparsed;
         let passed = rest.split_to(scan.bytes);
-        match self.ready.is_empty() {
-            true => self.ready = passed,
-            false => self.ready.extend_from_slice(&passed),
+        if self.ready.is_empty() {
+            self.ready = passed;
+        } else {
+            self.ready.extend_from_slice(&passed)
         }
         self.handle_stop(&rest, scan.stop);
         true

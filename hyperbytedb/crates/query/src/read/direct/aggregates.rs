@@ -204,12 +204,13 @@ impl AggregatePlan<'_> {
         context: &QueryContext,
     ) -> Result<Vec<Option<Box<dyn Accumulator>>>, QueryError> {
         let calls = self.calls.iter().zip(&mut total.accumulators);
-        let second_pass =
-            |(call, accumulator): (&AggregateCall, &mut Box<dyn Accumulator>)| match call.with_time
-            {
-                true => accumulator.second_pass(self.scan.descending),
-                false => None,
-            };
+        let second_pass = |(call, accumulator): (&AggregateCall, &mut Box<dyn Accumulator>)| {
+            if call.with_time {
+                accumulator.second_pass(self.scan.descending)
+            } else {
+                None
+            }
+        };
         let factories: Vec<Option<AccumulatorFactory>> = calls.map(second_pass).collect();
         let factory_fields = factories.iter().zip(self.fields.iter());
         let fields: Arc<[_]> = factory_fields

@@ -204,9 +204,10 @@ impl SourcePart for FilePart {
 
     fn read(&self, view: &ReadView, columns: &[ColumnId]) -> Result<Rows, QueryError> {
         let rows = view.read_part(self, columns)?;
-        Ok(match view.windows.is_empty() {
-            true => rows,
-            false => view.outside_windows(rows),
+        Ok(if view.windows.is_empty() {
+            rows
+        } else {
+            view.outside_windows(rows)
         })
     }
 }

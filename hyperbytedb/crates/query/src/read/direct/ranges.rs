@@ -128,9 +128,10 @@ impl RangeReader {
             time: range.time,
             ..self.scan.clone()
         };
-        let members = match self.scan.dimensions.is_empty() {
-            true => None,
-            false => Some(self.members[range.groups.clone()].concat()),
+        let members = if self.scan.dimensions.is_empty() {
+            None
+        } else {
+            Some(self.members[range.groups.clone()].concat())
         };
         let (threads, context) = (self.threads, &self.context);
         let opened = ScanUnits::open(&self.engine, &scan, members, threads, &context.scan_budget);
@@ -214,9 +215,10 @@ impl RangeReader {
         match (&self.scan.output, slices.as_slice()) {
             // The first slice is usually sufficient. If it is not, the rest is split again.
             (ScanOutput::Rows { limit: Some(_), .. }, [first, .., last]) => {
-                let rest = match self.scan.descending {
-                    true => (last.0, first.0 - 1),
-                    false => (first.1 + 1, last.1),
+                let rest = if self.scan.descending {
+                    (last.0, first.0 - 1)
+                } else {
+                    (first.1 + 1, last.1)
                 };
                 let larger = range.rows_max.saturating_mul(GROWTH_FACTOR).min(RANGE_ROWS);
                 vec![new_range(*first, range.rows_max), new_range(rest, larger)]

@@ -206,9 +206,10 @@ impl<T: ArrowPrimitiveType<Native: Number>> Accumulator for TimeAccumulator<T> {
             let (_, rank) = self.targets.get(*slot).copied().flatten()?;
             let times = self.slots.get_mut(*slot)?;
             let last = times.len().checked_sub(1)?;
-            let rank = match self.descending {
-                true => last.checked_sub(rank)?,
-                false => rank.min(last),
+            let rank = if self.descending {
+                last.checked_sub(rank)?
+            } else {
+                rank.min(last)
             };
             Some(*times.select_nth_unstable(rank).1)
         };

@@ -251,9 +251,10 @@ impl ScanUnits {
             return Ok(Arc::new(rows));
         }
         let rows = self.view.read_part(unit, columns)?;
-        Ok(Arc::new(match self.view.windows.is_empty() {
-            true => rows,
-            false => self.view.outside_windows(rows),
+        Ok(Arc::new(if self.view.windows.is_empty() {
+            rows
+        } else {
+            self.view.outside_windows(rows)
         }))
     }
 
@@ -278,9 +279,10 @@ impl ScanUnits {
             return Ok(rows);
         };
         let mask = filter.mask(&rows, &self.view, &self.layout);
-        Ok(match mask.count_set_bits() < rows.len() {
-            true => Arc::new(rows.take(&set_indices(&mask), None)),
-            false => rows,
+        Ok(if mask.count_set_bits() < rows.len() {
+            Arc::new(rows.take(&set_indices(&mask), None))
+        } else {
+            rows
         })
     }
 }

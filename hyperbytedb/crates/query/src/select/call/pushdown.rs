@@ -108,9 +108,10 @@ fn reader_functions(function: &ReduceFunction) -> Vec<AggregateFunction> {
             by_columns: Some(_),
             bottom,
             ..
-        } => vec![match bottom {
-            true => AggregateFunction::Min,
-            false => AggregateFunction::Max,
+        } => vec![if bottom {
+            AggregateFunction::Min
+        } else {
+            AggregateFunction::Max
         }],
         _ => Vec::new(),
     }

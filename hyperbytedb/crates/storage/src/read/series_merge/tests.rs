@@ -324,12 +324,13 @@ fn check(seed: u64, with_long_series: bool, files: usize, max_rows: u64, group_r
         assert_eq!(file.series, expected.by_series().count() as u64);
         assert_eq!(file.tag_keys, ["host"]);
         let actual = read_all(&data, &file, &index);
-        let (actual, expected) = match keep_versions {
-            true => (point_map(&actual), point_map(&expected)),
-            false => (
+        let (actual, expected) = if keep_versions {
+            (point_map(&actual), point_map(&expected))
+        } else {
+            (
                 point_map(&actual),
                 point_map(&unversioned(expected.clone())),
-            ),
+            )
         };
         let mismatch = actual
             .iter()
