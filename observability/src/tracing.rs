@@ -125,7 +125,32 @@ fn parse_filter(level: &str) -> Result<EnvFilter, String> {
     {
         return Err(format!("{level:?} is not a log level"));
     }
-    EnvFilter::try_new(level).map_err(|error| format!("{level:?} is not a valid filter: {error}"))
+    EnvFilter::try_new(expand_former_crates(level))
+        .map_err(|error| format!("{level:?} is not a valid filter: {error}"))
+}
+
+/// Crates that existing filters may name, with the crates that now have their code.
+const FORMER_CRATES: [(&str, &str); 3] = [
+    ("bucket", "s3"),
+    ("commands", "client import migrate"),
+    (
+        "node",
+        "auth config continuous_queries daemon export_formats http_client http_server migration_protocol mirror replication services",
+    ),
+];
+
+/// Repeats each directive for a former crate for its successors. These go first, so that the filter's own directives
+/// override them.
+fn expand_former_crates(filter: &str) -> String {
+    let mut directives = Vec::new();
+    for directive in filter.split(',') {
+        let (target, level) = directive.split_once('=').unwrap_or((directive, "trace"));
+        if let Some((_, successors)) = FORMER_CRATES.iter().find(|(name, _)| *name == target) {
+            directives.extend(successors.split(' ').map(|name| format!("{name}={level}")));
+        }
+    }
+    directives.push(filter.to_string());
+    directives.join(",")
 }
 
 /// The current level; `None` before [`init`].
@@ -164,5 +189,18 @@ mod tests {
         for bad in ["", "  ", "verbose", "storage=loud", "5x"] {
             assert!(check_level(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn filter_for_former_crate_applies_to_its_successors() {
+        use ::tracing::{Level, enabled};
+
+        let filter = parse_filter("info,auth=warn,node=debug").unwrap();
+        let subscriber = tracing_subscriber::registry().with(filter);
+        ::tracing::subscriber::with_default(subscriber, || {
+            assert!(enabled!(target: "http_server::server", Level::DEBUG));
+            assert!(!enabled!(target: "auth::users", Level::INFO));
+            assert!(!enabled!(target: "storage::flush", Level::DEBUG));
+        });
     }
 }
