@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use crate::random::SplitMixRng;
+use crate::random::SeededRng;
 
 /// The time that a stalled connection stays open, unless the client gives up earlier.
 const STALL_DURATION: Duration = Duration::from_secs(8);
@@ -31,7 +31,7 @@ enum Fault {
 #[derive(Debug)]
 struct ProxyState {
     target: String,
-    random: Mutex<SplitMixRng>,
+    random: Mutex<SeededRng>,
     faults_enabled: AtomicBool,
     outage: AtomicBool,
     lists_blocked: AtomicBool,
@@ -56,7 +56,7 @@ impl HttpFaultProxy {
         let address = listener.local_addr().expect("its address").to_string();
         let shared = Arc::new(ProxyState {
             target: target.to_string(),
-            random: Mutex::new(SplitMixRng::new(seed)),
+            random: Mutex::new(SeededRng::new(seed)),
             faults_enabled: AtomicBool::new(false),
             outage: AtomicBool::new(false),
             lists_blocked: AtomicBool::new(false),

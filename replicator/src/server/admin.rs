@@ -243,6 +243,47 @@ fn health(node: &Node) -> Response<Full<Bytes>> {
     respond(StatusCode::OK, "application/json", body.to_string())
 }
 
+fn flag(condition: bool) -> f64 {
+    f64::from(u8::from(condition))
+}
+
+fn count(counter: &std::sync::atomic::AtomicU64) -> f64 {
+    counter.load(Ordering::Relaxed) as f64
+}
+
+/// The samples of the per-peer metrics: the name, and the label followed by the value.
+fn peer_samples(node: &Node, peers: &[proto::v1::PeerStatus]) -> Vec<(String, String)> {
+    let mut samples = Vec::new();
+    let peer_timeout_ms = node.peer_timeout().as_millis() as u64;
+    let now = node.clock.now_ms();
+    for peer in peers {
+        let state = node.replication.pipeline(&peer.cluster_addr);
+        let state = state.unwrap_or_default();
+        let values = [
+            (
+                "up",
+                flag(now.saturating_sub(peer.last_heartbeat_ms) <= peer_timeout_ms),
+            ),
+            ("lag_entries", peer.lag_entries as f64),
+            ("lag_bytes", peer.lag_bytes as f64),
+            ("lag_seconds", peer.lag_seconds),
+            ("answered", peer.answered as f64),
+            ("gap_end", peer.gap_end as f64),
+            ("clock_offset_seconds", peer.clock_offset_ms as f64 / 1000.0),
+            ("requests_total", count(&state.requests)),
+            ("entries_total", count(&state.entries)),
+            ("bytes_total", count(&state.bytes)),
+            ("failures_total", count(&state.failures)),
+            ("refusals_total", count(&state.rejections)),
+        ];
+        for (name, value) in values {
+            let label = format!("{{peer=\"{}\"}} {value}", peer.cluster_addr);
+            samples.push((format!("hyperbytedb_replicator_peer_{name}"), label));
+        }
+    }
+    samples
+}
+
 fn metrics(node: &Node) -> String {
     let status = status::status(node);
     let raft = node.raft.view.borrow().clone();
@@ -250,8 +291,6 @@ fn metrics(node: &Node) -> String {
     let (ring_bytes, read_through) = queue.map_or((0, 0), |queue| {
         queue.read(|queue| (queue.ring_bytes(), queue.read_through()))
     });
-    let flag = |condition: bool| f64::from(u8::from(condition));
-    let count = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed) as f64;
     let gaps = node
         .database_status
         .state
@@ -308,33 +347,7 @@ fn metrics(node: &Node) -> String {
             )
         })
         .collect();
-    let peer_timeout_ms = node.peer_timeout().as_millis() as u64;
-    let now = node.clock.now_ms();
-    for peer in &status.peers {
-        let state = node.replication.pipeline(&peer.cluster_addr);
-        let state = state.unwrap_or_default();
-        let values = [
-            (
-                "up",
-                flag(now.saturating_sub(peer.last_heartbeat_ms) <= peer_timeout_ms),
-            ),
-            ("lag_entries", peer.lag_entries as f64),
-            ("lag_bytes", peer.lag_bytes as f64),
-            ("lag_seconds", peer.lag_seconds),
-            ("answered", peer.answered as f64),
-            ("gap_end", peer.gap_end as f64),
-            ("clock_offset_seconds", peer.clock_offset_ms as f64 / 1000.0),
-            ("requests_total", count(&state.requests)),
-            ("entries_total", count(&state.entries)),
-            ("bytes_total", count(&state.bytes)),
-            ("failures_total", count(&state.failures)),
-            ("refusals_total", count(&state.rejections)),
-        ];
-        for (name, value) in values {
-            let label = format!("{{peer=\"{}\"}} {value}", peer.cluster_addr);
-            samples.push((format!("hyperbytedb_replicator_peer_{name}"), label));
-        }
-    }
+    samples.extend(peer_samples(node, &status.peers));
     let mut text = String::new();
     for (name, kind, help) in METRICS {
         // Writing to a string cannot fail.

@@ -23,13 +23,13 @@ use machine::{History, Machine, MembershipCommand};
 pub const NODES: usize = 3;
 
 /// Random numbers that a seed determines (SplitMix64).
-pub struct SeededRng(Mutex<random::SplitMixRng>);
+pub struct SeededRng(Mutex<random::SeededRng>);
 
 impl SeededRng {
     pub fn new(seed: u64) -> Self {
         // Mixes the seed. Neighbouring seeds would otherwise lead to the same numbers, one step apart.
-        let state = random::SplitMixRng::new(seed).next_u64();
-        Self(Mutex::new(random::SplitMixRng::new(state)))
+        let state = random::SeededRng::new(seed).next_u64();
+        Self(Mutex::new(random::SeededRng::new(state)))
     }
 
     pub fn below(&self, bound: u64) -> u64 {

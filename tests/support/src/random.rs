@@ -7,9 +7,9 @@ use crate::setting;
 
 /// SplitMix64: small, and good enough to choose times and sizes.
 #[derive(Debug, Clone)]
-pub struct SplitMixRng(u64);
+pub struct SeededRng(u64);
 
-impl SplitMixRng {
+impl SeededRng {
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(seed)
@@ -34,7 +34,7 @@ impl SplitMixRng {
         self.below_u64(count as u64) as usize
     }
 
-    /// Like [`SplitMixRng::below`].
+    /// Like [`SeededRng::below`].
     pub fn below_u64(&mut self, count: u64) -> u64 {
         self.next_u64() % count.max(1)
     }

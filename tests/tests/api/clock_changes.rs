@@ -5,7 +5,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use process_tests::clock::FakeClock;
-use process_tests::random::{SplitMixRng, seed_or};
+use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Sandbox, setting, wait};
 use serde_json::Value;
 
@@ -202,7 +202,7 @@ struct Rollup {
 }
 
 impl Rollup {
-    fn random(number: usize, random: &mut SplitMixRng) -> Self {
+    fn random(number: usize, random: &mut SeededRng) -> Self {
         const MINUTES: &[u64] = &[180, 200, 360, 420, 720, 1440, 1440, 2880, 10_080];
         // Each point has a value of its own, so a sum shows every point that is missing or in the wrong interval.
         const FIELDS: &[&str] = &["sum(v)", "sum(v)", "count(v)", "difference(sum(v))"];
@@ -262,9 +262,9 @@ impl Rollup {
 }
 
 /// Queries and the start of a season. `TEST_SEED` chooses others, `ROLLUPS` more of them.
-fn rollups(default_seed: u64) -> (Vec<Rollup>, i64, SplitMixRng) {
+fn rollups(default_seed: u64) -> (Vec<Rollup>, i64, SeededRng) {
     let seed = seed_or(default_seed);
-    let mut random = SplitMixRng::new(seed);
+    let mut random = SeededRng::new(seed);
     let count = setting::env_number("ROLLUPS", 24) as usize;
     let rollups = (0..count)
         .map(|number| Rollup::random(number, &mut random))

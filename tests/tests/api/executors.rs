@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use process_tests::compare::{json_equal, nearly_equal};
-use process_tests::random::{SplitMixRng, seed};
+use process_tests::random::{SeededRng, seed};
 use process_tests::{Node, Sandbox, wait};
 use serde_json::Value;
 
@@ -143,8 +143,8 @@ fn fixed_query_results(executor: &str) -> Vec<Vec<Vec<Value>>> {
 }
 
 /// Generates a statement about these series.
-fn random_statement(random: &mut SplitMixRng) -> String {
-    fn pick(random: &mut SplitMixRng, choices: &[&'static str]) -> &'static str {
+fn random_statement(random: &mut SeededRng) -> String {
+    fn pick(random: &mut SeededRng, choices: &[&'static str]) -> &'static str {
         choices[random.below(choices.len())]
     }
     const FUNCTIONS: &[&str] = &[
@@ -219,7 +219,7 @@ fn random_statement(random: &mut SplitMixRng) -> String {
 
 #[test]
 fn executors_agree_on_random_statements() {
-    let mut random = SplitMixRng::new(seed());
+    let mut random = SeededRng::new(seed());
     let (_direct, direct) = node_with_mixed_series("direct");
     let (_clickhouse, clickhouse) = node_with_mixed_series("clickhouse");
     let mut non_empty_count = 0;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use process_tests::random::{SplitMixRng, seed};
+use process_tests::random::{SeededRng, seed};
 use process_tests::{Client, Sandbox, wait};
 
 const START_S: u64 = 1_704_067_200;
@@ -17,7 +17,7 @@ const FIELDS: [&str; 3] = ["v", "w", "n"];
 type Points = BTreeMap<(usize, u64), [Option<u64>; 3]>;
 
 /// Some points of some hosts. Most batches are later than the previous one.
-fn random_batch(random: &mut SplitMixRng, number: usize, points: &mut Points) -> String {
+fn random_batch(random: &mut SeededRng, number: usize, points: &mut Points) -> String {
     let mut lines = String::new();
     for host in 0..HOSTS {
         if host > 0 && random.below(4) == 0 {
@@ -78,7 +78,7 @@ fn query_per_host(client: &Client, statement: &str) -> Vec<(usize, u64, u64)> {
 
 #[test]
 fn first_last_and_count_are_correct_across_sources() {
-    let mut random = SplitMixRng::new(seed());
+    let mut random = SeededRng::new(seed());
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1");
     let node = sandbox.start();
     let client = node.client();

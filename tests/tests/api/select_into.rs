@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use process_tests::random::SplitMixRng;
+use process_tests::random::SeededRng;
 use process_tests::{Client, Sandbox};
 use serde_json::json;
 
@@ -25,7 +25,7 @@ fn export(client: &Client, database: &str) -> BTreeSet<String> {
 }
 
 /// Points whose fields have a random type in each measurement and, if `varies`, in each shard group.
-fn random_points(random: &mut SplitMixRng, varies: bool) -> BTreeSet<String> {
+fn random_points(random: &mut SeededRng, varies: bool) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     for (measurement, field) in (0..5).flat_map(|m| [(m, "value"), (m, "other")]) {
         let mut kind = random.below(4);
@@ -56,7 +56,7 @@ fn database_copy_preserves_value_types() {
     let client = node.client();
     for seed in 1..=8 {
         let varies = seed % 2 == 0;
-        let points = random_points(&mut SplitMixRng::new(seed), varies);
+        let points = random_points(&mut SeededRng::new(seed), varies);
         client.run("DROP DATABASE d; CREATE DATABASE d");
         client.write("d", &Vec::from_iter(points.iter().cloned()).join("\n"));
         let mut sources = vec!["/.*/", "m0, m1, /^m[2-4]/"];

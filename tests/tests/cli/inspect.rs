@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND};
 use process_tests::node::quoted;
-use process_tests::random::SplitMixRng;
+use process_tests::random::SeededRng;
 use process_tests::{Client, Node, Sandbox, wait};
 use serde_json::{Value, json};
 
@@ -133,7 +133,7 @@ fn compaction_yields_daily_files_and_purges_deleted_host() {
             format!("m,host=h{host} v={index} {time}")
         })
         .collect();
-    let mut random = SplitMixRng::new(7);
+    let mut random = SeededRng::new(7);
     for index in (1..lines.len()).rev() {
         lines.swap(index, random.below(index + 1));
     }

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT, STATE_DIRS, wipe};
-use process_tests::random::SplitMixRng;
+use process_tests::random::SeededRng;
 use process_tests::{Cluster, Writers, tools, wait};
 use serde_json::Value;
 
@@ -36,7 +36,7 @@ fn truncate_wals(cluster: &Cluster) {
     let before: Vec<u64> = nodes.iter().filter_map(last).collect();
     assert_eq!(before.len(), 2, "what was written is in the logs");
     cluster.create_database("noise");
-    let mut random = SplitMixRng::new(1);
+    let mut random = SeededRng::new(1);
     for batch in 0..8 {
         let line = |row: i64| {
             let text: String = (0..50)

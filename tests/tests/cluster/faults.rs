@@ -10,7 +10,7 @@ use process_tests::cluster::{STATE_DIRS, wipe};
 use process_tests::fault_proxy::{FaultProxy, LinkFaults};
 use process_tests::https::SelfSigned;
 use process_tests::network::Network;
-use process_tests::random::{SplitMixRng, seed};
+use process_tests::random::{SeededRng, seed};
 use process_tests::{Client, Cluster, Writers, setting};
 
 const NODES: usize = 3;
@@ -67,7 +67,7 @@ impl Links {
 /// Causes a random fault and returns its description. A killed or paused process continues right away; other faults
 /// last.
 fn inject_fault(
-    random: &mut SplitMixRng,
+    random: &mut SeededRng,
     cluster: &mut Cluster,
     links: &Links,
     clocks: &[FakeClock],
@@ -153,7 +153,7 @@ fn inject_fault(
 /// Changes the schema and deletes series through random nodes until it is told to stop. Returns the series whose
 /// deletion was acknowledged, and those that may be deleted.
 fn change_schema(urls: &[String], seed: u64, stopping: &AtomicBool) -> [BTreeSet<usize>; 2] {
-    let mut random = SplitMixRng::new(seed);
+    let mut random = SeededRng::new(seed);
     let clients: Vec<Client> = urls.iter().map(|url| Client::new(url)).collect();
     let (mut deleted, mut attempted) = (BTreeSet::new(), BTreeSet::new());
     while !stopping.load(Ordering::SeqCst) {
@@ -183,7 +183,7 @@ fn random_faults_lose_no_write_and_undo_no_delete() {
         return;
     };
     let seed = seed();
-    let mut random = SplitMixRng::new(seed);
+    let mut random = SeededRng::new(seed);
     let mut cluster = Cluster::on_hosts(&network);
     cluster.set("flush", "interval_secs", "1");
     cluster.set("cluster", "anti_entropy_interval_secs", "2");
@@ -267,14 +267,23 @@ fn random_faults_lose_no_write_and_undo_no_delete() {
     }
     cluster.assert_contains("d", "SELECT v FROM m", &written.acknowledged);
     let rows = cluster.client(wiped).rows("d", "SELECT v FROM old");
+    assert_only_deleted_series_are_gone(&rows, &deleted, &attempted);
+}
+
+/// A delete that was attempted but not acknowledged may or may not have taken effect.
+fn assert_only_deleted_series_are_gone(
+    rows: &[Vec<serde_json::Value>],
+    deleted: &BTreeSet<usize>,
+    attempted: &BTreeSet<usize>,
+) {
     let remaining: BTreeSet<usize> = rows
         .iter()
         .filter_map(|row| Some(row[1].as_u64()? as usize))
         .collect();
     assert!(
-        remaining.is_disjoint(&deleted),
+        remaining.is_disjoint(deleted),
         "deleted and back: {:?}",
-        remaining.intersection(&deleted)
+        remaining.intersection(deleted)
     );
     let untouched: BTreeSet<usize> = (0..INITIAL_SERIES)
         .filter(|series| !attempted.contains(series))

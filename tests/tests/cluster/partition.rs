@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::fault_proxy::{FaultProxy, LinkFaults};
 use process_tests::network::Network;
-use process_tests::random::{SplitMixRng, seed};
+use process_tests::random::{SeededRng, seed};
 use process_tests::{Client, Cluster, Writers, setting, wait};
 
 /// The duration of each fault: `PARTITION_SECONDS`, or a short default.
@@ -84,7 +84,7 @@ fn schema_changes_have_one_order_under_partitions() {
     };
     let cluster = Cluster::on_hosts(&network).start_all();
     cluster.create_database("d");
-    let mut random = SplitMixRng::new(seed());
+    let mut random = SeededRng::new(seed());
     let deadline = Instant::now() + fault_duration() * 2;
     std::thread::scope(|scope| {
         for (index, url) in cluster.urls().into_iter().enumerate() {

@@ -10,7 +10,7 @@ use flate2::write::GzEncoder;
 use process_tests::cluster::{Cluster, RECOVERY_TIMEOUT};
 use process_tests::disk::SmallDisk;
 use process_tests::node::quoted;
-use process_tests::random::{SplitMixRng, seed};
+use process_tests::random::{SeededRng, seed};
 use process_tests::{Writers, setting, tools, wait};
 use serde_json::json;
 
@@ -282,7 +282,7 @@ fn full_hint_disk_loses_no_write() {
 
 #[test]
 fn processes_that_are_killed_lose_no_acknowledged_write() {
-    let mut random = SplitMixRng::new(seed());
+    let mut random = SeededRng::new(seed());
     let seconds = repetitions("CLUSTER_SECONDS", 10) as u64;
     let mut cluster = Cluster::start(3);
     cluster.create_database("d");

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use process_tests::random::{SplitMixRng, seed_or};
+use process_tests::random::{SeededRng, seed_or};
 use process_tests::{setting, tools};
 use serde_json::Value;
 
@@ -47,7 +47,7 @@ struct FieldTypes {
 
 struct Model {
     copy: ExportedNode,
-    random: SplitMixRng,
+    random: SeededRng,
     now: i64,
     written: i64,
     /// The days that have not expired.
@@ -71,7 +71,7 @@ impl Model {
     fn new(seed: u64) -> Self {
         Self {
             copy: ExportedNode::start(),
-            random: SplitMixRng::new(seed),
+            random: SeededRng::new(seed),
             now: now_us(),
             written: 0,
             ages: AGES.to_vec(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use process_tests::disk::SmallDisk;
 use process_tests::http_faults::HttpFaultProxy;
-use process_tests::random::{SplitMixRng, seed};
+use process_tests::random::{SeededRng, seed};
 use process_tests::{Node, S3Service, Sandbox, tools, wait};
 use serde_json::Value;
 
@@ -314,7 +314,7 @@ fn disk_filled_during_s3_outage_accepts_writes_afterwards() {
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     proxy.set_outage(true);
-    let mut random = SplitMixRng::new(seed());
+    let mut random = SeededRng::new(seed());
     let mut written = 0;
     let mut write = || {
         let lines: Vec<String> = (written..written + 1_000)

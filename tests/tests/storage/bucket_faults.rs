@@ -7,7 +7,7 @@ use std::fs;
 use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
-use process_tests::random::{SplitMixRng, seeds};
+use process_tests::random::{SeededRng, seeds};
 use process_tests::{Client, Node, S3Service, Sandbox, wait};
 use serde_json::Value;
 
@@ -19,7 +19,7 @@ const DAYS: u64 = 4;
 /// Values by host and time.
 type Points = BTreeMap<(usize, u64), u64>;
 
-fn write(client: &Client, random: &mut SplitMixRng, points: &mut Points) {
+fn write(client: &Client, random: &mut SeededRng, points: &mut Points) {
     let mut lines = Vec::new();
     for _ in 0..200 {
         let host = random.below(HOSTS);
@@ -87,7 +87,7 @@ fn run_seed(seed: u64) {
     let Some(service) = service else {
         return;
     };
-    let mut random = SplitMixRng::new(seed);
+    let mut random = SeededRng::new(seed);
     let target = service.url().strip_prefix("http://").unwrap();
     let proxy = HttpFaultProxy::start(target, seed);
     let cache_max_mb = ["0", "1", "10240"][random.below(3)];

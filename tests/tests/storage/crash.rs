@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use process_tests::node::{find_files, kill_and_reap};
-use process_tests::random::{SplitMixRng, seed};
+use process_tests::random::{SeededRng, seed};
 use process_tests::{Client, Node, Sandbox, setting, wait};
 use serde_json::json;
 
@@ -60,7 +60,7 @@ fn write_until_killed(
     client: &Client,
     ledger: &Ledger,
     writer: u64,
-    random: &mut SplitMixRng,
+    random: &mut SeededRng,
     stop: &AtomicBool,
 ) {
     while !stop.load(Ordering::Relaxed) {
@@ -82,7 +82,7 @@ fn write_until_killed(
 fn wait_for_kill_moment(
     sandbox: &Sandbox,
     ledger: &Ledger,
-    random: &mut SplitMixRng,
+    random: &mut SeededRng,
 ) -> &'static str {
     let moment = match random.between(0, 2) {
         0 => {
@@ -172,7 +172,7 @@ fn acknowledged_points_survive_kill_9() {
         .with("flush", "interval_secs", "1")
         .with("flush", "wal_size_threshold_mb", "1")
         .with("storage", "cache_max_memory_mb", "64");
-    let mut random = SplitMixRng::new(seed());
+    let mut random = SeededRng::new(seed());
     let ledger = Ledger::default();
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE crash");
@@ -183,7 +183,7 @@ fn acknowledged_points_survive_kill_9() {
         std::thread::scope(|scope| {
             for writer in 0..WRITERS {
                 let client = Client::new(node.url());
-                let mut random = SplitMixRng::new(random.between(0, u64::MAX - 1));
+                let mut random = SeededRng::new(random.between(0, u64::MAX - 1));
                 let (ledger, stop) = (&ledger, &stop);
                 scope.spawn(move || write_until_killed(&client, ledger, writer, &mut random, stop));
             }
@@ -228,7 +228,7 @@ fn newest_wal_file(sandbox: &Sandbox) -> PathBuf {
 }
 
 /// Corrupts the end of a file as a power loss could: truncates it or overwrites it with garbage.
-fn tear_tail(path: &PathBuf, random: &mut SplitMixRng) -> String {
+fn tear_tail(path: &PathBuf, random: &mut SeededRng) -> String {
     let length = fs::metadata(path).expect("the log").len();
     assert!(length > 0, "{} is empty", path.display());
     let bytes = random.between(1, length.min(20_000));
@@ -270,7 +270,7 @@ fn torn_wal_keeps_prefix_of_writes() {
         Sandbox::new()
             .with("wal", "sync", "\"off\"")
             .with("flush", "interval_secs", "3600");
-    let mut random = SplitMixRng::new(seed());
+    let mut random = SeededRng::new(seed());
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE crash");
     let mut next = 0;

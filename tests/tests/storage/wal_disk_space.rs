@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use process_tests::disk::disk_usage;
-use process_tests::random::{SplitMixRng, seed};
+use process_tests::random::{SeededRng, seed};
 use process_tests::{Node, Sandbox, setting, wait};
 use serde_json::json;
 
@@ -18,7 +18,7 @@ const SLACK: u64 = 128 << 20;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Consecutive points with random texts.
-fn lines(first: u64, random: &mut SplitMixRng) -> String {
+fn lines(first: u64, random: &mut SeededRng) -> String {
     let mut lines = String::new();
     for number in first..first + POINTS {
         let text = random.text(TEXT_BYTES);
@@ -39,7 +39,7 @@ fn unflushed_bytes(node: &Node) -> u64 {
 #[test]
 fn wal_frees_disk_space_after_each_flush() {
     let sandbox = Sandbox::new();
-    let mut random = SplitMixRng::new(seed());
+    let mut random = SeededRng::new(seed());
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     let mut written = 0;

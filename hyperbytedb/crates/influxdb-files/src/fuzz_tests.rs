@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-use test_support::random::{SplitMixRng, seed};
+use test_support::random::{SeededRng, seed};
 use test_support::setting;
 
 use crate::block::FieldPoints;
@@ -18,7 +18,7 @@ use crate::wal::{ShardWal, WalReader};
 use crate::{FieldType, Strings, Values, encode, schema};
 
 /// Random bytes, or valid ones with some changes.
-fn mutated_bytes(random: &mut SplitMixRng, valid: &[u8]) -> Vec<u8> {
+fn mutated_bytes(random: &mut SeededRng, valid: &[u8]) -> Vec<u8> {
     if random.below(4) == 0 {
         return (0..random.below(40))
             .map(|_| random.next_u64() as u8)
@@ -39,8 +39,8 @@ fn mutated_bytes(random: &mut SplitMixRng, valid: &[u8]) -> Vec<u8> {
 }
 
 /// Runs `check` `FUZZ_ITERATIONS` times, or `default_iterations` times by default.
-fn fuzz(default_iterations: u64, mut check: impl FnMut(&mut SplitMixRng)) {
-    let mut rng = SplitMixRng::new(seed());
+fn fuzz(default_iterations: u64, mut check: impl FnMut(&mut SeededRng)) {
+    let mut rng = SeededRng::new(seed());
     for _ in 0..setting::env_number("FUZZ_ITERATIONS", default_iterations) {
         check(&mut rng);
     }
@@ -151,7 +151,7 @@ fn fuzzed_tsm_file_does_not_panic() {
 }
 
 /// Changes a byte of a block and fixes its checksum, then changes a byte of the index.
-fn corrupt_with_valid_checksum(rng: &mut SplitMixRng, file: &[u8], sizes: &[usize]) -> Vec<u8> {
+fn corrupt_with_valid_checksum(rng: &mut SeededRng, file: &[u8], sizes: &[usize]) -> Vec<u8> {
     let mut file = file.to_vec();
     let block_index = rng.below(sizes.len());
     let start = 5 + sizes[..block_index].iter().sum::<usize>();

@@ -1,7 +1,7 @@
 //! Parses mutated statements. Each must yield a tree or an error, never a panic, and each tree must survive printing
 //! and parsing.
 
-use test_support::random::{SplitMixRng, seed};
+use test_support::random::{SeededRng, seed};
 use test_support::setting;
 
 use crate::ast::Statement;
@@ -81,11 +81,11 @@ const SNIPPETS: &[&str] = &[
 const DEEP_NESTING_ONE_IN: usize = 5_000;
 const DEEP_NESTING_REPEATS: usize = 10_000;
 
-fn pick<'a>(random: &mut SplitMixRng, choices: &[&'a str]) -> &'a str {
+fn pick<'a>(random: &mut SeededRng, choices: &[&'a str]) -> &'a str {
     choices[random.below(choices.len())]
 }
 
-fn mutated_statement(random: &mut SplitMixRng) -> String {
+fn mutated_statement(random: &mut SeededRng) -> String {
     let mut chars: Vec<char> = pick(random, SEEDS).chars().collect();
     for _ in 0..=random.below(4) {
         let start = random.below(chars.len() + 1);
@@ -136,7 +136,7 @@ fn exercise(text: &str) {
 
 #[test]
 fn mutated_statements_do_not_panic() {
-    let mut rng = SplitMixRng::new(seed());
+    let mut rng = SeededRng::new(seed());
     for _ in 0..setting::env_number("FUZZ_ITERATIONS", ITERATIONS) {
         let text = mutated_statement(&mut rng);
         let outcome = std::panic::catch_unwind(|| exercise(&text));

@@ -131,6 +131,28 @@ async fn assign_cluster_id(node: &Arc<Node>) {
     refresh_state(node).await;
 }
 
+/// The peers of this cluster that have sent a heartbeat recently and are not blocked.
+fn live_peers(node: &Node) -> Vec<Candidate> {
+    node.directory
+        .heartbeats_within(node.peer_timeout())
+        .into_iter()
+        .filter_map(|heartbeat| {
+            // A node's cluster is unknown until its database has responded.
+            let sender = heartbeat.introduction.sender.clone();
+            let sender = sender.filter(|sender| sender.db_id != 0 && sender.raft_id != 0)?;
+            if !sender.cluster_id.is_empty() && sender.cluster_id != node.cluster_id() {
+                return None;
+            }
+            Some(Candidate {
+                has_started_raft: has_started_raft(&heartbeat.introduction),
+                address: sender.cluster_addr,
+                raft_id: sender.raft_id,
+            })
+        })
+        .filter(|candidate| node.directory.block_reason(&candidate.address).is_none())
+        .collect()
+}
+
 fn build_view(
     node: &Node,
     raft: &Raft,
@@ -166,25 +188,7 @@ fn build_view(
         .unwrap_or_default();
     let last_log_index = metrics.last_log_index.unwrap_or(0);
     let matched_log_ids = metrics.replication.clone().unwrap_or_default();
-    let mut live_nodes: Vec<Candidate> = node
-        .directory
-        .heartbeats_within(node.peer_timeout())
-        .into_iter()
-        .filter_map(|heartbeat| {
-            // A node's cluster is unknown until its database has responded.
-            let sender = heartbeat.introduction.sender.clone();
-            let sender = sender.filter(|sender| sender.db_id != 0 && sender.raft_id != 0)?;
-            if !sender.cluster_id.is_empty() && sender.cluster_id != node.cluster_id() {
-                return None;
-            }
-            Some(Candidate {
-                has_started_raft: has_started_raft(&heartbeat.introduction),
-                address: sender.cluster_addr,
-                raft_id: sender.raft_id,
-            })
-        })
-        .filter(|candidate| node.directory.block_reason(&candidate.address).is_none())
-        .collect();
+    let mut live_nodes = live_peers(node);
     live_nodes.push(Candidate {
         address: node.address().to_string(),
         raft_id: metrics.id,

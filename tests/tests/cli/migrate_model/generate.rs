@@ -1,6 +1,6 @@
 //! Random changes. There are few names and times, so that the changes on both servers meet often.
 
-use process_tests::random::SplitMixRng;
+use process_tests::random::SeededRng;
 use serde_json::{Value, json};
 
 use crate::migrate_model::change::{
@@ -25,7 +25,7 @@ const DURATIONS: [u64; 4] = [0, 700_000, 800_000, 900_000];
 
 #[derive(Debug)]
 pub struct Generator {
-    pub random: SplitMixRng,
+    pub random: SeededRng,
     /// Makes values and passwords unique, so that each one names the change that it stems from.
     serial: u32,
 }
@@ -33,7 +33,7 @@ pub struct Generator {
 impl Generator {
     pub fn new(seed: u64) -> Self {
         Self {
-            random: SplitMixRng::new(seed),
+            random: SeededRng::new(seed),
             serial: 0,
         }
     }

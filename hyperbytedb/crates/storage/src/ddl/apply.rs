@@ -44,29 +44,29 @@ pub(crate) fn perform(
 }
 
 fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaChange) -> Result<()> {
+    use SchemaChange::*;
+
     match change {
-        SchemaChange::Migration(step) => migration::apply_step(state, context, step),
-        SchemaChange::CreateDatabase { name, policy } => {
+        Migration(step) => migration::apply_step(state, context, step),
+        CreateDatabase { name, policy } => {
             let policy = policy
                 .as_ref()
                 .map(|(name, change)| (name.as_str(), change));
             database::create_database(state, context, name, policy)
         }
-        SchemaChange::DropDatabase { name } => database::drop_database(state, context, name),
-        SchemaChange::CreatePolicy {
+        DropDatabase { name } => database::drop_database(state, context, name),
+        CreatePolicy {
             database,
             name,
             policy,
         } => policy::create_policy(state, context, database, name, policy),
-        SchemaChange::AlterPolicy {
+        AlterPolicy {
             database,
             name,
             policy,
         } => policy::alter_policy(state, context, database, name, policy),
-        SchemaChange::DropPolicy { database, name } => {
-            policy::drop_policy(state, context, database, name)
-        }
-        SchemaChange::Delete {
+        DropPolicy { database, name } => policy::drop_policy(state, context, database, name),
+        Delete {
             database,
             policy,
             measurements,
@@ -84,54 +84,52 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
             };
             delete::delete(state, context, &request)
         }
-        SchemaChange::DropMeasurement { database, name } => {
+        DropMeasurement { database, name } => {
             measurement::drop_measurement(state, context, database, name)
         }
-        SchemaChange::DropFields {
+        DropFields {
             database,
             measurement,
             fields,
         } => field::drop_fields(state, context, database, measurement, fields),
-        SchemaChange::AlterField(change) => field::alter_field(state, context, change),
-        SchemaChange::RenameDatabase(name) => rename::rename_database(state, context, name),
-        SchemaChange::RenameMeasurement(change) => {
-            rename::rename_measurement(state, context, change)
-        }
-        SchemaChange::CreateUser { name, hash, admin } => {
+        AlterField(change) => field::alter_field(state, context, change),
+        RenameDatabase(name) => rename::rename_database(state, context, name),
+        RenameMeasurement(change) => rename::rename_measurement(state, context, change),
+        CreateUser { name, hash, admin } => {
             user::create_user(state, context, name, hash.clone(), *admin)
         }
-        SchemaChange::DropUser { name } => user::drop_user(state, context, name),
-        SchemaChange::SetPassword {
+        DropUser { name } => user::drop_user(state, context, name),
+        SetPassword {
             name,
             hash,
             expected_hash,
         } => user::set_password(state, context, name, hash, expected_hash.as_deref()),
-        SchemaChange::Grant {
+        Grant {
             user,
             database,
             privilege,
         } => user::grant(state, context, user, database.as_deref(), *privilege),
-        SchemaChange::Revoke {
+        Revoke {
             user,
             database,
             privilege,
         } => user::revoke(state, context, user, database.as_deref(), *privilege),
-        SchemaChange::CreateContinuousQuery { database, query } => {
+        CreateContinuousQuery { database, query } => {
             continuous_query::create_continuous_query(state, context, database, query)
         }
-        SchemaChange::DropContinuousQuery { database, name } => {
+        DropContinuousQuery { database, name } => {
             continuous_query::drop_continuous_query(state, context, database, name)
         }
-        SchemaChange::Backfill {
+        Backfill {
             database,
             query,
             step,
         } => backfill::change_backfill(state, context, (database, query), step),
-        SchemaChange::CreateSubscription {
+        CreateSubscription {
             database,
             subscription,
         } => subscription::create_subscription(state, context, database, subscription),
-        SchemaChange::DropSubscription {
+        DropSubscription {
             database,
             policy,
             name,

@@ -17,7 +17,7 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterVersi
 use parquet::schema::types::ColumnPath;
 use points::{FieldType, TagSet};
 use proptest::prelude::*;
-use test_support::random::SplitMixRng;
+use test_support::random::SeededRng;
 
 use super::access::DataFiles;
 use super::encoding::compression;
@@ -64,9 +64,9 @@ fn columns() -> Vec<ColumnDef> {
 
 /// One column of each kind: a random walk, counters, few decimals, full floats, texts, flags, and noise with two
 /// decimals.
-fn values(column: usize, rows: usize, shape: DataShape, rng: &mut SplitMixRng) -> ArrayRef {
+fn values(column: usize, rows: usize, shape: DataShape, rng: &mut SeededRng) -> ArrayRef {
     let mut value = 50_i64;
-    let mut next = |rng: &mut SplitMixRng| {
+    let mut next = |rng: &mut SeededRng| {
         value = value.wrapping_add(rng.below_u64(7) as i64 - 3);
         if rng.below_u64(500) == 0 {
             value = rng.below_u64(u64::MAX) as i64;
@@ -104,7 +104,7 @@ fn values(column: usize, rows: usize, shape: DataShape, rng: &mut SplitMixRng) -
 }
 
 fn generate_rows(lengths: &[usize], shape: DataShape, index: &mut SeriesIndex) -> Rows {
-    let mut rng = SplitMixRng::new(shape.seed);
+    let mut rng = SeededRng::new(shape.seed);
     let (mut series, mut times) = (Vec::new(), Vec::new());
     for (host, length) in lengths.iter().enumerate() {
         let tags = TagSet(vec![("host".into(), format!("{host:03}"))]);
@@ -121,7 +121,7 @@ fn generate_rows(lengths: &[usize], shape: DataShape, index: &mut SeriesIndex) -
         value_versions: None,
     });
     let columns: Vec<Column> = columns.collect();
-    let version = |rng: &mut SplitMixRng| Version(1_000 + rng.below_u64(50));
+    let version = |rng: &mut SeededRng| Version(1_000 + rng.below_u64(50));
     let versions = if shape.keep_versions {
         Versions::PerRow((0..rows).map(|_| version(&mut rng)).collect())
     } else {
@@ -190,7 +190,7 @@ fn check_native_reader(
     entry: &FileEntry,
     rows: &Rows,
     index: &SeriesIndex,
-    rng: &mut SplitMixRng,
+    rng: &mut SeededRng,
 ) {
     let footer = data.footer(entry).unwrap();
     let projection: Vec<(u32, String)> = (0..TYPES.len())
@@ -281,7 +281,7 @@ fn check_round_trip(lengths: &[usize], shape: DataShape) {
     };
     let entry = data.write(&contents).unwrap();
     let path = data.local_path(&entry);
-    let mut rng = SplitMixRng::new(shape.seed ^ 1);
+    let mut rng = SeededRng::new(shape.seed ^ 1);
     check_library_reader(&path, &rows);
     check_native_reader(&data, &entry, &rows, &index, &mut rng);
     let legacy_entry = FileEntry {

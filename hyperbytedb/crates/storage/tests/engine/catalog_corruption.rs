@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use storage::backup::recover;
 use storage::{Engine, EngineConfig, StorageError};
-use test_support::random::{SplitMixRng, seeds};
+use test_support::random::{SeededRng, seeds};
 
 use crate::common::{
     ManualClocks, VisibleValues, batch, copy_tree, delete, float, host_predicate,
@@ -67,7 +67,7 @@ pub fn rocksdb_files(meta: &Path) -> Vec<PathBuf> {
 }
 
 /// Corrupts the catalog in a random way, and returns a description.
-fn corrupt_catalog(rng: &mut SplitMixRng, directory: &Path, earlier_catalog: &Path) -> String {
+fn corrupt_catalog(rng: &mut SeededRng, directory: &Path, earlier_catalog: &Path) -> String {
     let meta = directory.join("meta");
     let files = rocksdb_files(&meta);
     let file = &files[rng.below(files.len())];
@@ -146,7 +146,7 @@ fn corrupt_catalog_loses_no_points() {
         let directory = tempfile::tempdir().unwrap();
         copy_tree(node.directory.path(), directory.path());
         let description = corrupt_catalog(
-            &mut SplitMixRng::new(seed),
+            &mut SeededRng::new(seed),
             directory.path(),
             node.earlier_catalog.path(),
         );

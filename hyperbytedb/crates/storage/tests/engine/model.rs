@@ -24,7 +24,7 @@ use storage::{
     Engine, EngineConfig, Environment, MeasurementScope, MonotonicClock, PolicyChange, ReadView,
     SeriesPredicate, TableName, WriteOrigin, WriteRequest,
 };
-use test_support::random::{SplitMixRng, seed_or};
+use test_support::random::{SeededRng, seed_or};
 use test_support::setting::env_number;
 
 use crate::change_helpers::{ApplyChanges, DeleteRequest};
@@ -44,7 +44,7 @@ const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 const FIELDS: [&str; 3] = ["v", "w", "x"];
 
 /// Signed random numbers. The seeds of the regression tests depend on this exact sequence.
-struct ModelRng(SplitMixRng);
+struct ModelRng(SeededRng);
 
 impl ModelRng {
     fn below(&mut self, end: i64) -> i64 {
@@ -695,7 +695,7 @@ impl ModelRun<'_> {
 /// Runs the history of a seed, and returns a description of the first error.
 fn run_history(seed: u64, steps: u64, broken_rule: Option<Invariant>) -> Result<(), String> {
     let directory = tempfile::tempdir().unwrap();
-    let mut rng = ModelRng(SplitMixRng::new(seed));
+    let mut rng = ModelRng(SeededRng::new(seed));
     let mut run = ModelRun {
         directory: directory.path(),
         keep_versions: broken_rule.is_none() && seed.is_multiple_of(3),

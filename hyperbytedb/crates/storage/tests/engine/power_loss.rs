@@ -14,7 +14,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use storage::faults::{FaultInjector, SyncTarget};
 use storage::{Engine, EngineConfig, Environment, Result};
-use test_support::random::{SplitMixRng, seed_or};
+use test_support::random::{SeededRng, seed_or};
 use test_support::setting::env_number;
 
 use crate::change_helpers::ApplyChanges;
@@ -83,7 +83,7 @@ fn logs(database: &Path) -> Vec<PathBuf> {
 }
 
 /// A length between the two, often equal to one of them.
-fn surviving_length(dice: &mut SplitMixRng, durable: u64, written: u64) -> u64 {
+fn surviving_length(dice: &mut SeededRng, durable: u64, written: u64) -> u64 {
     match dice.below(3) {
         0 => durable,
         1 => written,
@@ -93,7 +93,7 @@ fn surviving_length(dice: &mut SplitMixRng, durable: u64, written: u64) -> u64 {
 
 impl DurableState {
     /// Removes data that is not durable from the disk, completely or in part.
-    fn lose_unsynced(&self, config: &EngineConfig, rng: &mut SplitMixRng) {
+    fn lose_unsynced(&self, config: &EngineConfig, rng: &mut SeededRng) {
         self.lose_unsynced_entries(&config.data_dir, rng);
         for database in [&config.wal_dir, &config.meta_dir] {
             for log in logs(database) {
@@ -104,7 +104,7 @@ impl DurableState {
         }
     }
 
-    fn lose_unsynced_entries(&self, directory: &Path, rng: &mut SplitMixRng) {
+    fn lose_unsynced_entries(&self, directory: &Path, rng: &mut SeededRng) {
         let synced = self.names.get(directory);
         for path in entries(directory) {
             let is_durable = synced.is_some_and(|names| names.get(&path) == Some(&inode(&path)));
@@ -175,7 +175,7 @@ fn run_with_power_loss(effect_count: i64, seed: u64) -> bool {
         run_scenario(&engine, &mut expected);
         drop(engine);
     }
-    let mut rng = SplitMixRng::new(seed.wrapping_mul(1_000_003) + effect_count as u64);
+    let mut rng = SeededRng::new(seed.wrapping_mul(1_000_003) + effect_count as u64);
     let complete = disk.0.lock().effects_left > 0;
     disk.0
         .lock()

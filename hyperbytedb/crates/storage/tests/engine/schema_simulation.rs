@@ -11,7 +11,7 @@ use storage::{
     SchemaChange, SeriesPredicate, StorageError, TableName, Version, WriteOrigin, WriteRequest,
 };
 use tempfile::TempDir;
-use test_support::random::{SplitMixRng, seeds};
+use test_support::random::{SeededRng, seeds};
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
@@ -65,7 +65,7 @@ impl WrittenValue {
 struct Simulation {
     engines: Vec<Engine>,
     directories: Vec<TempDir>,
-    rng: SplitMixRng,
+    rng: SeededRng,
     clocks: ManualClocks,
     raft_log: Vec<(RaftEntry, ModelSchema)>,
     /// In the order of their versions, without deleted ones.
@@ -77,7 +77,7 @@ impl Simulation {
         let mut simulation = Self {
             engines: Vec::new(),
             directories: (0..nodes).map(|_| tempfile::tempdir().unwrap()).collect(),
-            rng: SplitMixRng::new(seed),
+            rng: SeededRng::new(seed),
             clocks: ManualClocks::new(1_700_000_000_000_000_000),
             raft_log: Vec::new(),
             values: Vec::new(),

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use storage::{Engine, EngineConfig, ReplicationConfig};
-use test_support::random::{SplitMixRng, seeds};
+use test_support::random::{SeededRng, seeds};
 
 use crate::catalog_corruption::rocksdb_files;
 use crate::common::{batch, copy_tree, float, list_files_recursively, open, visible_values, write};
@@ -66,7 +66,7 @@ fn bad_wal_sector_loses_only_its_block_and_is_reported() {
 
 /// Corrupts a file of the WAL in a random way, and returns a description. The last entries stay, since a WAL without
 /// them looks the same as after a power loss before they were acknowledged.
-fn corrupt_randomly(rng: &mut SplitMixRng, directory: &Path) -> String {
+fn corrupt_randomly(rng: &mut SeededRng, directory: &Path) -> String {
     const SECTOR: usize = 512;
     let files = rocksdb_files(&directory.join("wal"));
     let file = &files[rng.below(files.len())];
@@ -99,7 +99,7 @@ fn wal_corruption_never_loses_points_silently() {
     for seed in seeds("DAMAGE_SEEDS", 40) {
         let sandbox = tempfile::tempdir().unwrap();
         copy_tree(&node_dir, sandbox.path());
-        let description = corrupt_randomly(&mut SplitMixRng::new(seed), sandbox.path());
+        let description = corrupt_randomly(&mut SeededRng::new(seed), sandbox.path());
         let description = format!("TEST_SEED={seed}: {description}");
         match Engine::open(EngineConfig::in_directory(sandbox.path())) {
             Err(error) => {

@@ -1,6 +1,6 @@
 //! Decodes random and mutated bodies. `FUZZ_ITERATIONS` and `TEST_SEED` set their number and the seed.
 
-use test_support::random::{SplitMixRng, seed};
+use test_support::random::{SeededRng, seed};
 use test_support::setting;
 
 use super::*;
@@ -47,7 +47,7 @@ const SEEDS: [&[u8]; 4] = [
     b"m a=1,b=2i,c=3u,d=t,e=\"s\" 1\nm a=1i,b=2u,c=t,d=\"s\",e=3 2\nm f=1 3\n",
 ];
 
-fn random_body(rng: &mut SplitMixRng) -> Vec<u8> {
+fn random_body(rng: &mut SeededRng) -> Vec<u8> {
     if rng.below(4) == 0 {
         let count = rng.below(24);
         let part = |_| PARTS[rng.below(PARTS.len())];
@@ -94,7 +94,7 @@ fn check_invariants(body: &[u8]) {
 
 #[test]
 fn random_bodies_decode_without_panic() {
-    let mut rng = SplitMixRng::new(seed());
+    let mut rng = SeededRng::new(seed());
     for _ in 0..setting::env_number("FUZZ_ITERATIONS", 200_000) {
         let body = random_body(&mut rng);
         check_invariants(&body);

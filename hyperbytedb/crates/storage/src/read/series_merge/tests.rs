@@ -6,7 +6,7 @@ use std::path::Path;
 use arrow_array::{Array, ArrayRef, Float64Array, Int64Array, StringArray};
 use points::{FieldType, TagSet};
 use proptest::prelude::*;
-use test_support::random::SplitMixRng;
+use test_support::random::SeededRng;
 
 use super::*;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
@@ -37,7 +37,7 @@ fn columns() -> Vec<ColumnDef> {
 }
 
 /// The rows of one write: some hosts at a few different times, and one host at very many.
-fn batch(version: u64, with_long_series: bool, rng: &mut SplitMixRng) -> Rows {
+fn batch(version: u64, with_long_series: bool, rng: &mut SeededRng) -> Rows {
     let (mut series, mut times) = (Vec::new(), Vec::new());
     for id in 0..HOSTS as SeriesId {
         if rng.below_u64(3) == 0 {
@@ -57,9 +57,9 @@ fn batch(version: u64, with_long_series: bool, rng: &mut SplitMixRng) -> Rows {
         }
     }
     let rows = times.len();
-    let random_values = |rng: &mut SplitMixRng, nulls| -> Vec<Option<i64>> {
+    let random_values = |rng: &mut SeededRng, nulls| -> Vec<Option<i64>> {
         let value =
-            |rng: &mut SplitMixRng| (rng.below_u64(10) >= nulls).then(|| rng.below_u64(5) as i64);
+            |rng: &mut SeededRng| (rng.below_u64(10) >= nulls).then(|| rng.below_u64(5) as i64);
         (0..rows).map(|_| value(rng)).collect()
     };
     let mut floats = random_values(rng, 3);
@@ -91,7 +91,7 @@ fn batch(version: u64, with_long_series: bool, rng: &mut SplitMixRng) -> Rows {
 }
 
 /// The merged rows of some writes, as left by a flush or a compaction.
-fn source(with_long_series: bool, rng: &mut SplitMixRng) -> Rows {
+fn source(with_long_series: bool, rng: &mut SeededRng) -> Rows {
     let batches: Vec<Rows> = (0..1 + rng.below_u64(3))
         .map(|_| batch(1 + rng.below_u64(40), with_long_series, rng))
         .collect();
@@ -108,7 +108,7 @@ fn unversioned(mut rows: Rows) -> Rows {
     rows
 }
 
-fn tombstone(rng: &mut SplitMixRng) -> Arc<DatabaseTombstone> {
+fn tombstone(rng: &mut SeededRng) -> Arc<DatabaseTombstone> {
     let from = rng.below_u64(40) as i64;
     let series = match rng.below_u64(2) {
         0 => SeriesPredicate::All,
@@ -250,7 +250,7 @@ fn merge_to_file(
 }
 
 fn check(seed: u64, with_long_series: bool, files: usize, max_rows: u64, group_rows: usize) {
-    let mut rng = SplitMixRng::new(seed);
+    let mut rng = SeededRng::new(seed);
     let directory = tempfile::tempdir().unwrap();
     let store = LocalStore::open(Path::new(directory.path()), Arc::new(NoFaults)).unwrap();
     let data = DataFiles::new(store, 1 << 20, 0);
