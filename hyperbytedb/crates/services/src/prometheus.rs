@@ -30,7 +30,9 @@ pub enum PrometheusError {
     #[error("the response is too large for Snappy compression")]
     ResponseTooLarge,
     #[error("proto: {0}")]
-    Protobuf(#[from] messages::WireError),
+    Protobuf(#[from] prost::DecodeError),
+    #[error("proto: label reference {0} has no symbol")]
+    MissingSymbol(u64),
     #[error("unknown match type {0}")]
     Matcher(i64),
     #[error("{0}")]
@@ -41,15 +43,18 @@ pub enum PrometheusError {
 ///
 /// # Errors
 /// When the body is not a Snappy block, is too large, or does not hold a message of this type.
-pub fn decode<M: messages::Decode>(body: &[u8], limit: usize) -> Result<M, PrometheusError> {
+pub fn decode<M: Message + Default>(body: &[u8], limit: usize) -> Result<M, PrometheusError> {
+    Ok(M::decode(&*decompress(body, limit)?)?)
+}
+
+fn decompress(body: &[u8], limit: usize) -> Result<Vec<u8>, PrometheusError> {
     let length = snap::raw::decompress_len(body).map_err(|_| PrometheusError::Snappy)?;
     if length > limit {
         return Err(PrometheusError::TooLarge(limit));
     }
-    let decompressed = snap::raw::Decoder::new()
+    snap::raw::Decoder::new()
         .decompress_vec(body)
-        .map_err(|_| PrometheusError::Snappy)?;
-    Ok(M::from_protobuf(decompressed.into())?)
+        .map_err(|_| PrometheusError::Snappy)
 }
 
 /// Encodes and compresses a response.

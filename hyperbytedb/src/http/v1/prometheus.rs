@@ -1,5 +1,7 @@
 //! `POST /api/v1/prom/write` and `/api/v1/prom/read`.
 
+use std::collections::BTreeSet;
+
 use auth::{Identity, may_read};
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
@@ -32,9 +34,9 @@ pub async fn write(
     let decoded = match version {
         RemoteWriteVersion::V1 => SymbolRequest {
             samples: decode::<WriteRequest>(&body, limit)?,
-            histograms: Vec::new(),
+            histograms: BTreeSet::new(),
         },
-        RemoteWriteVersion::V2 => decode(&body, limit)?,
+        RemoteWriteVersion::V2 => SymbolRequest::decode(&body, limit)?,
     };
     let series = decoded.samples.timeseries.iter();
     let sample_count: usize = series.map(|series| series.samples.len()).sum();
@@ -81,10 +83,10 @@ fn detect_version(headers: &HeaderMap) -> Result<RemoteWriteVersion, HttpError> 
 
 /// The response to version 2, which contains the numbers of stored samples. Senders drop the rest and
 /// continue.
-fn v2_response(samples: usize, histograms: &[String]) -> HttpResponse {
-    let mut response = match histograms {
-        [] => no_content(),
-        [first, ..] => {
+fn v2_response(samples: usize, histograms: &BTreeSet<String>) -> HttpResponse {
+    let mut response = match histograms.first() {
+        None => no_content(),
+        Some(first) => {
             let text = format!(
                 "samples were stored, but native histograms are not supported ({} metric(s), such as {first}): \
                  configure Prometheus to also scrape classic histograms (always_scrape_classic_histograms)\n",
@@ -197,12 +199,12 @@ mod tests {
         let written = |response: &HttpResponse| {
             response.headers()["x-prometheus-remote-write-samples-written"].clone()
         };
-        let complete = v2_response(7, &[]);
+        let complete = v2_response(7, &BTreeSet::new());
         assert_eq!(
             (complete.status(), written(&complete)),
             (StatusCode::NO_CONTENT, "7".parse().unwrap())
         );
-        let partial = v2_response(7, &["latency".into()]);
+        let partial = v2_response(7, &["latency".into()].into());
         assert_eq!(partial.status(), StatusCode::BAD_REQUEST);
         assert_eq!(written(&partial), "7");
     }

@@ -1,29 +1,6 @@
 //! The messages of Prometheus' remote protocol, version 1.
 
-use bytes::Bytes;
 use prost::Message;
-
-/// The error of an invalid message.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum WireError {
-    #[error(transparent)]
-    Malformed(#[from] prost::DecodeError),
-    #[error("label reference {0} has no symbol")]
-    Symbol(u64),
-}
-
-/// A message that can be decoded.
-pub trait Decode: Sized {
-    /// # Errors
-    /// When the bytes are not a valid message of this type.
-    fn from_protobuf(bytes: Bytes) -> Result<Self, WireError>;
-}
-
-impl<M: Message + Default> Decode for M {
-    fn from_protobuf(bytes: Bytes) -> Result<Self, WireError> {
-        Ok(M::decode(&*bytes)?)
-    }
-}
 
 /// A remote write.
 #[derive(Clone, PartialEq, Message)]
@@ -147,7 +124,7 @@ mod tests {
         let bytes = b"\x0a\x17\x0a\x08\x0a\x03job\x12\x01a\x12\x0b\x09\0\0\0\0\0\0\0\x80\x10\x07";
         assert_eq!(result.encode_to_vec(), bytes);
         // A result has the same structure as a write.
-        let request = WriteRequest::from_protobuf(Bytes::from_static(bytes)).unwrap();
+        let request = WriteRequest::decode(&bytes[..]).unwrap();
         assert_eq!(request.timeseries, [series]);
     }
 
@@ -155,7 +132,7 @@ mod tests {
     fn read_request_skips_unknown_fields() {
         // Field 4 of the query holds hints, and field 2 of the request the accepted response types.
         let bytes = b"\x0a\x10\x08\x01\x10\x02\x1a\x08\x08\x03\x12\x01a\x1a\x01b\x22\0\x10\x01";
-        let request = ReadRequest::from_protobuf(Bytes::from_static(bytes)).unwrap();
+        let request = ReadRequest::decode(&bytes[..]).unwrap();
         let query = Query {
             start_timestamp_ms: 1,
             end_timestamp_ms: 2,
@@ -176,7 +153,7 @@ mod tests {
             (b"\x08\x01", "invalid wire type"),
             (&[0xff; 11], "invalid varint"),
         ] {
-            let error = Label::from_protobuf(Bytes::from_static(bytes)).unwrap_err();
+            let error = Label::decode(bytes).unwrap_err();
             assert!(error.to_string().contains(reason), "{error}");
         }
     }

@@ -1,17 +1,22 @@
 //! Converts a remote write of version 2, which keeps its strings in a symbol table, to version 1.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use prost::Message;
 
-use super::NAME_LABEL;
-use super::messages::{Decode, Label, Sample, TimeSeries, WireError, WriteRequest};
+use super::messages::{Label, Sample, TimeSeries, WriteRequest};
+use super::{NAME_LABEL, PrometheusError, decompress};
+
+/// The bytes that version 1 needs for a label besides its name and value: three field numbers and three lengths.
+const LABEL_OVERHEAD_BYTES: usize = 6;
 
 /// A remote write of version 2.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct SymbolRequest {
     pub samples: WriteRequest,
     /// The names of metrics with native histograms, which are not stored.
-    pub histograms: Vec<String>,
+    pub histograms: BTreeSet<String>,
 }
 
 /// `io.prometheus.write.v2.Request`.
@@ -37,46 +42,55 @@ struct WireSeries {
     histogram: Option<()>,
 }
 
-impl Decode for SymbolRequest {
-    fn from_protobuf(bytes: Bytes) -> Result<Self, WireError> {
-        let wire = WireRequest::decode(bytes)?;
+impl SymbolRequest {
+    /// Decompresses and decodes a request. A small body can refer to a large symbol many times, so the expanded labels
+    /// count against `limit` too, as they would in version 1.
+    ///
+    /// # Errors
+    /// When the body is invalid or too large.
+    pub fn decode(body: &[u8], limit: usize) -> Result<Self, PrometheusError> {
+        let wire = WireRequest::decode(Bytes::from(decompress(body, limit)?))?;
+        let symbol = |reference: u64| {
+            let symbol = usize::try_from(reference)
+                .ok()
+                .and_then(|index| wire.symbols.get(index));
+            symbol.ok_or(PrometheusError::MissingSymbol(reference))
+        };
         let mut request = SymbolRequest::default();
-        for series in wire.timeseries {
-            request.add(WireSeries::decode(&*series)?, &wire.symbols)?;
+        let mut label_bytes = 0;
+        for series in &wire.timeseries {
+            let series = WireSeries::decode(&**series)?;
+            let (pairs, rest) = series.label_refs.as_chunks::<2>();
+            if let [unpaired] = rest {
+                return Err(PrometheusError::MissingSymbol(*unpaired));
+            }
+            let mut labels = Vec::new();
+            for [name, value] in pairs {
+                let (name, value) = (symbol(*name)?, symbol(*value)?);
+                label_bytes += name.len() + value.len() + LABEL_OVERHEAD_BYTES;
+                if label_bytes > limit {
+                    return Err(PrometheusError::TooLarge(limit));
+                }
+                labels.push(Label {
+                    name: name.clone(),
+                    value: value.clone(),
+                });
+            }
+            request.add(series, labels);
         }
         Ok(request)
     }
-}
 
-impl SymbolRequest {
-    fn add(&mut self, series: WireSeries, symbols: &[String]) -> Result<(), WireError> {
-        let text = |place: u64| {
-            let text = usize::try_from(place).ok().and_then(|at| symbols.get(at));
-            text.cloned().ok_or(WireError::Symbol(place))
-        };
-        let (pairs, rest) = series.label_refs.as_chunks::<2>();
-        if let [alone] = rest {
-            return Err(WireError::Symbol(*alone));
-        }
-        let labels = pairs.iter().map(|[name, value]| {
-            Ok(Label {
-                name: text(*name)?,
-                value: text(*value)?,
-            })
-        });
-        let labels = labels.collect::<Result<Vec<_>, WireError>>()?;
+    fn add(&mut self, series: WireSeries, labels: Vec<Label>) {
         if series.histogram.is_some() {
             let name = labels.iter().find(|label| label.name == NAME_LABEL);
-            let name = name.map(|label| label.value.clone()).unwrap_or_default();
-            if !self.histograms.contains(&name) {
-                self.histograms.push(name);
-            }
+            self.histograms
+                .insert(name.map(|label| label.value.clone()).unwrap_or_default());
         }
         let samples = series.samples;
         if !samples.is_empty() {
             self.samples.timeseries.push(TimeSeries { labels, samples });
         }
-        Ok(())
     }
 }
 
@@ -90,45 +104,50 @@ mod tests {
         out.extend(bytes);
     }
 
-    fn request(places: &[u8], histogram: bool) -> Bytes {
+    const LIMIT: usize = 200;
+
+    /// Decodes a request with one series.
+    fn decode(label_refs: &[u8], histogram: bool) -> Result<SymbolRequest, PrometheusError> {
         let sample = [&[0x09][..], &1.5_f64.to_le_bytes(), &[0x10, 7]].concat();
         let mut series = Vec::new();
-        put_bytes(1, places, &mut series);
+        put_bytes(1, label_refs, &mut series);
         put_bytes(if histogram { 3 } else { 2 }, &sample, &mut series);
-        let mut out = Vec::new();
-        put_bytes(5, &series, &mut out);
-        for symbol in ["", "__name__", "up", "job", "a"] {
-            put_bytes(4, symbol.as_bytes(), &mut out);
+        let mut message = Vec::new();
+        put_bytes(5, &series, &mut message);
+        for symbol in ["", "__name__", "up", "job", "a", &"x".repeat(100)] {
+            put_bytes(4, symbol.as_bytes(), &mut message);
         }
-        out.into()
+        let body = snap::raw::Encoder::new().compress_vec(&message).unwrap();
+        SymbolRequest::decode(&body, LIMIT)
     }
 
     #[test]
-    fn texts_are_found_in_the_table() {
-        let read = SymbolRequest::from_protobuf(request(&[1, 2, 3, 4], false)).unwrap();
-        let series = &read.samples.timeseries[0];
-        assert_eq!(
-            (
-                series.labels[1].name.as_str(),
-                series.labels[1].value.as_str()
-            ),
-            ("job", "a")
-        );
-        assert_eq!(
-            (series.samples[0].value, series.samples[0].timestamp),
-            (1.5, 7)
-        );
-        assert!(read.histograms.is_empty());
-        let read = SymbolRequest::from_protobuf(request(&[1, 2], true)).unwrap();
-        assert_eq!(read.histograms, ["up"]);
-        assert!(read.samples.timeseries.is_empty());
+    fn labels_resolve_through_symbol_table() {
+        let request = decode(&[1, 2, 3, 4], false).unwrap();
+        let series = &request.samples.timeseries[0];
+        let (label, sample) = (&series.labels[1], &series.samples[0]);
+        assert_eq!((&*label.name, &*label.value), ("job", "a"));
+        assert_eq!((sample.value, sample.timestamp), (1.5, 7));
+        assert!(request.histograms.is_empty());
+        let request = decode(&[1, 2], true).unwrap();
+        assert_eq!(Vec::from_iter(request.histograms), ["up"]);
+        assert!(request.samples.timeseries.is_empty());
     }
 
     #[test]
-    fn a_place_outside_of_the_table_is_named() {
-        let told =
-            |places: &[u8]| SymbolRequest::from_protobuf(request(places, false)).unwrap_err();
-        assert_eq!(told(&[1, 9]), WireError::Symbol(9));
-        assert_eq!(told(&[1, 2, 3]), WireError::Symbol(3));
+    fn invalid_label_reference_is_named() {
+        let message = |label_refs: &[u8]| decode(label_refs, false).unwrap_err().to_string();
+        assert_eq!(message(&[1, 9]), "proto: label reference 9 has no symbol");
+        assert_eq!(
+            message(&[1, 2, 3]),
+            "proto: label reference 3 has no symbol"
+        );
+    }
+
+    #[test]
+    fn repeated_symbol_counts_against_size_limit() {
+        assert!(decode(&[3, 5], false).is_ok());
+        let result = decode(&[3, 5, 4, 5], false);
+        assert!(matches!(result, Err(PrometheusError::TooLarge(LIMIT))));
     }
 }
