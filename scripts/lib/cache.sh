@@ -3,7 +3,7 @@
 CACHE=${HYPERBYTEDB_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/hyperbytedb}
 
 # The engine library; the database looks for it there, too.
-ENGINE=$(sed -n 's/^const ENGINE: &str = "\(.*\)";/\1/p' hyperbytedb/crates/chdb/src/library.rs)
+ENGINE=$(sed -n 's/^const ENGINE_VERSION: &str = "\(.*\)";/\1/p' hyperbytedb/crates/chdb/src/library.rs)
 ENGINE_DIR=$CACHE/libchdb/$ENGINE-$MACHINE
 
 DENY_VERSION=0.20.2
