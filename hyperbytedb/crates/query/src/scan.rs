@@ -180,17 +180,22 @@ impl Percent {
         Self(percent.to_bits())
     }
 
+    #[must_use]
+    pub fn value(self) -> f64 {
+        f64::from_bits(self.0)
+    }
+
     /// The rank of the percentile in ascending order, rounded as in InfluxDB; `None` if there are too few values.
     #[must_use]
     pub fn rank(self, count: usize) -> Option<usize> {
-        let rank = (count as f64 * f64::from_bits(self.0) / 100.0 + 0.5).floor() - 1.0;
+        let rank = (count as f64 * self.value() / 100.0 + 0.5).floor() - 1.0;
         (rank >= 0.0 && rank < count as f64).then_some(rank as usize)
     }
 
     /// Returns true if the percentile exists once there are enough values.
     #[must_use]
     pub fn can_have_value(self) -> bool {
-        let percent = f64::from_bits(self.0);
+        let percent = self.value();
         percent > 0.0 && percent <= 100.0
     }
 

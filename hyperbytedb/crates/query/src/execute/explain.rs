@@ -14,7 +14,9 @@ use super::execute_select;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::output::SeriesChunk;
-use crate::scan::{AggregateCall, Batches, Scan, ScanOutput, ScanPlan, ScanReader};
+use crate::scan::{
+    AggregateCall, AggregateFunction, Batches, Scan, ScanOutput, ScanPlan, ScanReader,
+};
 use crate::schema::SchemaView;
 use crate::show::{result_chunk, string_column};
 
@@ -219,6 +221,9 @@ fn describe_output(describe_output: &ScanOutput) -> String {
         }
         ScanOutput::Aggregates { window, calls } => {
             let call = |call: &AggregateCall| {
+                if let AggregateFunction::Percentile(percent) = call.function {
+                    return format!("percentile({}, {})", call.field.name, percent.value());
+                }
                 let function = format!("{:?}", call.function).to_lowercase();
                 format!("{function}({})", call.field.name)
             };

@@ -57,3 +57,9 @@ fn explain_with_limit_shows_narrowed_scan() {
         assert!(text.contains("to 1970-01-01T00:00:09.999999999Z"), "{text}");
     }
 }
+
+#[test]
+fn explain_shows_percentile_argument() {
+    let text = run(&sample(), "EXPLAIN SELECT percentile(v, 99.5) FROM cpu");
+    assert!(text.contains("percentile(v, 99.5)"), "{text}");
+}
