@@ -215,7 +215,7 @@ async fn bootstrap_standalone(config: Config, environment: Environment) -> Resul
     let node = build_node(config, (environment.sockets, tls), random_and_clock);
     let raft_log = LogStore::new(environment.raft, node.alarms.fatal.clone());
     let result = form::standalone::bootstrap(&node, &directory, &raft_log).await;
-    result.map_err(AppError::Disk)?;
+    result.map_err(|error| AppError::Disk(error.to_string()))?;
     tracing::warn!(
         "node {} is now the only member of a new cluster: start its replicator, and the other nodes with empty \
          directories",
@@ -292,6 +292,6 @@ async fn run_raft(node: Arc<Node>, disk: Arc<dyn RaftDisk>) {
     let directory = PathBuf::from(node.config.cluster.raft_dir());
     let raft_log = LogStore::new(disk, node.alarms.fatal.clone());
     if let Err(error) = form::task::run(node.clone(), directory, raft_log).await {
-        node.alarms.fatal.send_replace(Some(error));
+        node.alarms.fatal.send_replace(Some(error.to_string()));
     }
 }

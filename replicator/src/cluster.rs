@@ -7,13 +7,16 @@ pub mod network;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::{Config, SnapshotPolicy};
+use openraft::error::Fatal;
+use openraft::{Config, ConfigError, SnapshotPolicy};
+use proto::ClusterError;
 
 use self::network::RaftConnector;
 use crate::heartbeat::caught_up;
 use crate::heartbeat::introduction::introduction;
 use crate::node::Node;
 use crate::raft::RaftView;
+use crate::raft::error::RaftStoreError;
 use crate::raft::identity::RaftIdentity;
 use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::StateMachine;
@@ -23,6 +26,20 @@ use crate::raft::types::{Raft, to_members};
 const RETAINED_LOG_ENTRIES: u64 = 1000;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The reason why this node cannot take part in Raft.
+#[derive(Debug, thiserror::Error)]
+pub enum RaftStartError {
+    #[error(transparent)]
+    Store(#[from] RaftStoreError),
+    /// A request to this node's database failed.
+    #[error(transparent)]
+    Database(ClusterError),
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error(transparent)]
+    Raft(#[from] Box<Fatal<u64>>),
+}
+
 /// Starts Raft with a new identity.
 ///
 /// # Errors
@@ -31,7 +48,7 @@ pub async fn start(
     node: &Arc<Node>,
     identity: &RaftIdentity,
     raft_log: &LogStore,
-) -> Result<(), String> {
+) -> Result<(), RaftStartError> {
     if !identity.seeds.is_empty() {
         node.raft
             .founded_here
@@ -48,7 +65,7 @@ pub async fn restart(
     node: &Arc<Node>,
     identity: &RaftIdentity,
     raft_log: &LogStore,
-) -> Result<(), String> {
+) -> Result<(), RaftStartError> {
     let config = raft_config(node)?;
     let state_machine = StateMachine::new(node.database.clone(), node.raft.applied.clone());
     let network = RaftConnector { node: node.clone() };
@@ -61,7 +78,7 @@ pub async fn restart(
         state_machine,
     )
     .await;
-    let raft = raft.map_err(|error| error.to_string())?;
+    let raft = raft.map_err(Box::new)?;
     tracing::info!(raft_id = identity.raft_id(), "Raft started");
     node.raft.view.send_modify(|view| view.raft_id = id);
     tokio::spawn(publish_raft_view(node.clone(), raft.clone()));
@@ -82,7 +99,7 @@ pub async fn stop(node: &Node) {
         .send_modify(|view| *view = RaftView::default());
 }
 
-fn raft_config(node: &Node) -> Result<Config, String> {
+fn raft_config(node: &Node) -> Result<Config, ConfigError> {
     let cluster = &node.config.cluster;
     // Raft draws its election timeout only once. Two nodes with similar timeouts would split the vote again and again,
     // so each node draws from a range of its own.
@@ -107,7 +124,6 @@ fn raft_config(node: &Node) -> Result<Config, String> {
         ..Config::default()
     }
     .validate()
-    .map_err(|error| error.to_string())
 }
 
 /// Publishes the state of Raft while it runs.

@@ -2,6 +2,7 @@
 //! machine.
 
 pub mod disk;
+pub mod error;
 pub mod identity;
 pub mod log_store;
 pub mod runtime;

@@ -1,9 +1,20 @@
 //! Opens RocksDB databases.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rocksdb::{DB, DBCompressionType, Options, WriteOptions};
+
+/// The reason why a database cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum RocksOpenError {
+    #[error("{}: {error}", path.display())]
+    Directory { path: PathBuf, error: io::Error },
+    #[error("another replicator is using {}: stop it first", .0.display())]
+    InUse(PathBuf),
+    #[error(transparent)]
+    Database(#[from] rocksdb::Error),
+}
 
 /// Opens or creates a database. A corrupt one is replaced by an empty one, because RocksDB would silently drop all
 /// records after the corruption, and other nodes have its content.
@@ -14,8 +25,11 @@ pub fn open(
     path: &Path,
     write_buffer_bytes: usize,
     on_corruption: impl FnOnce() -> io::Result<()>,
-) -> Result<DB, String> {
-    let describe_error = |error: io::Error| format!("{}: {error}", path.display());
+) -> Result<DB, RocksOpenError> {
+    let describe_error = |error| RocksOpenError::Directory {
+        path: path.to_owned(),
+        error,
+    };
     std::fs::create_dir_all(path).map_err(describe_error)?;
     let options = options(path, write_buffer_bytes);
     let corrupt_files = rocksdb_files::find_corrupt_files(path).map_err(describe_error)?;
@@ -25,10 +39,9 @@ pub fn open(
             Ok(database) => return Ok(database),
             Err(error) if rocksdb_files::is_corruption_error(&error) => error.to_string(),
             Err(error) if rocksdb_files::is_lock_error(&error) => {
-                let path = path.display();
-                return Err(format!("another replicator is using {path}: stop it first"));
+                return Err(RocksOpenError::InUse(path.to_owned()));
             }
-            Err(error) => return Err(error.to_string()),
+            Err(error) => return Err(error.into()),
         },
     };
     tracing::error!(path = %path.display(), damage = corruption, "database is corrupt; starting with an empty one");
@@ -36,7 +49,7 @@ pub fn open(
         .and_then(|()| std::fs::remove_dir_all(path))
         .and_then(|()| std::fs::create_dir_all(path))
         .map_err(describe_error)?;
-    DB::open(&options, path).map_err(|error| error.to_string())
+    Ok(DB::open(&options, path)?)
 }
 
 fn options(path: &Path, write_buffer_bytes: usize) -> Options {
@@ -64,7 +77,6 @@ pub fn sync_write_options() -> WriteOptions {
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
-    use std::path::PathBuf;
 
     use rand::rngs::StdRng;
     use rand::{RngExt, SeedableRng};

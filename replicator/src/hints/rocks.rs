@@ -32,7 +32,8 @@ impl RocksHintStore {
             path: path.display().to_string(),
             message,
         };
-        let db = rocks::open(path, 16 << 20, || Ok(())).map_err(io_error)?;
+        let db =
+            rocks::open(path, 16 << 20, || Ok(())).map_err(|error| io_error(error.to_string()))?;
         let mut wals = BTreeMap::new();
         for item in db.iterator(IteratorMode::From(&[0], Direction::Forward)) {
             let (key, value) = item.map_err(|error| io_error(error.to_string()))?;

@@ -5,11 +5,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use proto::config::PeerAddress;
-use proto::frame;
+use proto::frame::{self, FrameError};
 use tokio::sync::watch;
+use tokio::task::JoinError;
 
-use crate::hints::HintStore;
-use crate::peer::client::{PeerClient, PeerResponse, RequestOrigin};
+use crate::hints::{HintError, HintStore};
+use crate::peer::client::{PeerClient, PeerRequestError, PeerResponse, RequestOrigin};
 use crate::random::Random;
 use crate::replication::PipelineState;
 use crate::replication::shared::SharedQueue;
@@ -24,6 +25,24 @@ const REJECTION_BACKOFF: Duration = Duration::from_secs(5);
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between two warnings about one peer.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The reason why a pipeline has no usable response from its peer.
+#[derive(Debug, thiserror::Error)]
+enum PipelineError {
+    /// Nothing may be sent to the peer, for this reason.
+    #[error("{0}")]
+    Blocked(String),
+    #[error(transparent)]
+    Hints(#[from] HintError),
+    #[error(transparent)]
+    HintTask(#[from] JoinError),
+    #[error(transparent)]
+    Encode(#[from] FrameError),
+    #[error(transparent)]
+    Request(#[from] PeerRequestError),
+    #[error("the peer has WAL entries that this node wrote but has lost")]
+    RolledBack,
+}
 
 /// The pipeline of one peer.
 pub struct PeerPipeline {
@@ -172,7 +191,7 @@ impl PeerPipeline {
     }
 
     /// Asks the peer for its position.
-    async fn probe_watermark(&mut self) -> Result<PeerResponse, String> {
+    async fn probe_watermark(&mut self) -> Result<PeerResponse, PipelineError> {
         let empty_batch = EntryBatch {
             after: 0,
             through: 0,
@@ -194,7 +213,7 @@ impl PeerPipeline {
     }
 
     /// The next batch; `None` when there is nothing to send.
-    async fn next_batch(&self, max_bytes: usize) -> Result<Option<EntryBatch>, String> {
+    async fn next_batch(&self, max_bytes: usize) -> Result<Option<EntryBatch>, PipelineError> {
         let address = &self.peer.address;
         loop {
             match self
@@ -207,9 +226,7 @@ impl PeerPipeline {
                     let (store, wal_id) = (self.store.clone(), self.queue.wal_id);
                     let read = move || store.read(wal_id, after, max_bytes);
                     let read = crate::blocking::run(read).await;
-                    let frames = read
-                        .map_err(|error| error.to_string())?
-                        .map_err(|error| error.to_string())?;
+                    let frames = read??;
                     let next = self.queue.update_silently(|queue| {
                         queue.next_step_from_hints(address, after, through, frames)
                     });
@@ -221,11 +238,11 @@ impl PeerPipeline {
         }
     }
 
-    async fn send_batch(&mut self, batch: &EntryBatch) -> Result<PeerResponse, String> {
+    async fn send_batch(&mut self, batch: &EntryBatch) -> Result<PeerResponse, PipelineError> {
         if let Some(reason) = (self.block_reason)() {
-            return Err(reason);
+            return Err(PipelineError::Blocked(reason));
         }
-        let body = frame::encode(&batch.frames).map_err(|error| error.to_string())?;
+        let body = frame::encode(&batch.frames)?;
         self.state.requests.fetch_add(1, Ordering::Relaxed);
         let bytes = body.bytes.len() as u64;
         self.state.bytes.fetch_add(bytes, Ordering::Relaxed);
@@ -242,7 +259,7 @@ impl PeerPipeline {
         if response.watermark.is_some_and(is_beyond_wal_end) {
             // The peer would skip new entries at these positions, but acknowledge them.
             self.is_rolled_back.send_replace(true);
-            return Err("the peer has WAL entries that this node wrote but has lost".to_string());
+            return Err(PipelineError::RolledBack);
         }
         Ok(response)
     }
@@ -250,7 +267,7 @@ impl PeerPipeline {
     /// Logs a failure and backs off.
     async fn back_off(
         &self,
-        outcome: Result<PeerResponse, String>,
+        outcome: Result<PeerResponse, PipelineError>,
         flow: &mut FlowControl,
         last_warning_at: &mut tokio::time::Instant,
     ) {
@@ -269,7 +286,10 @@ impl PeerPipeline {
                     _ => (flow.record_failure(self.random.next_f64()), message),
                 }
             }
-            Err(message) => (flow.record_failure(self.random.next_f64()), message),
+            Err(error) => (
+                flow.record_failure(self.random.next_f64()),
+                error.to_string(),
+            ),
         };
         let elapsed = last_warning_at.elapsed();
         if elapsed >= WARNING_INTERVAL {

@@ -1,5 +1,6 @@
 //! HTTP client of a peer's database. It has one connection, and reopens it after an error.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,6 +47,29 @@ pub struct PeerResponse {
     pub body: String,
 }
 
+/// The reason why a request to a peer's database failed.
+#[derive(Debug, thiserror::Error)]
+pub enum PeerRequestError {
+    #[error(transparent)]
+    InvalidRequest(#[from] hyper::http::Error),
+    /// Nothing was sent.
+    #[error("{address}: {error}")]
+    Connect { address: String, error: io::Error },
+    #[error(transparent)]
+    Http(#[from] hyper::Error),
+    /// The body of the response is incomplete or too large.
+    #[error("{0}")]
+    Body(Box<dyn std::error::Error + Send + Sync>),
+    #[error("no response within {} s", .0.as_secs())]
+    Timeout(Duration),
+    #[error("{path}: {status} {body}")]
+    Status {
+        path: String,
+        status: u16,
+        body: String,
+    },
+}
+
 /// A connection to a peer's database.
 pub struct PeerClient {
     peer: PeerAddress,
@@ -74,7 +98,7 @@ impl PeerClient {
         sender: &RequestOrigin,
         batch: &EntryBatch,
         body: EncodedBody,
-    ) -> Result<PeerResponse, String> {
+    ) -> Result<PeerResponse, PeerRequestError> {
         let mut request = Request::builder()
             .method(Method::POST)
             .uri("/write")
@@ -100,9 +124,7 @@ impl PeerClient {
             }
         }
         let timeout = Duration::from_secs(10 + body.bytes.len() as u64 / MIN_BYTES_PER_SECOND);
-        let request = request
-            .body(Full::new(body.bytes))
-            .map_err(|error| error.to_string())?;
+        let request = request.body(Full::new(body.bytes))?;
         self.call(request, timeout).await
     }
 
@@ -110,7 +132,7 @@ impl PeerClient {
     ///
     /// # Errors
     /// When there is no response, or its status is not 200.
-    pub async fn get(&mut self, path: &str, secret: &str) -> Result<String, String> {
+    pub async fn get(&mut self, path: &str, secret: &str) -> Result<String, PeerRequestError> {
         let mut request = Request::builder()
             .uri(path)
             .header(hyper::header::HOST, &self.peer.address);
@@ -119,13 +141,15 @@ impl PeerClient {
                 .header(header::CLUSTER_SECRET, secret)
                 .header(header::REPLICATED, "true");
         }
-        let request = request
-            .body(Full::default())
-            .map_err(|error| error.to_string())?;
+        let request = request.body(Full::default())?;
         let response = self.call(request, Duration::from_secs(3)).await?;
         match response.status {
             200 => Ok(response.body),
-            status => Err(format!("{path}: {status} {}", response.body)),
+            status => Err(PeerRequestError::Status {
+                path: path.to_owned(),
+                status,
+                body: response.body,
+            }),
         }
     }
 
@@ -137,21 +161,22 @@ impl PeerClient {
         &mut self,
         path: &str,
         authorization: &HeaderValue,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, PeerRequestError> {
         let request = Request::builder()
             .method(Method::HEAD)
             .uri(path)
             .header(hyper::header::HOST, &self.peer.address)
             .header(hyper::header::AUTHORIZATION, authorization)
-            .body(Full::default())
-            .map_err(|error| error.to_string())?;
+            .body(Full::default())?;
         let exchange = async {
             let mut connection = self.open().await?;
             let response = connection.send_request(request).await;
-            response.map_err(|error| error.to_string())
+            response.map_err(PeerRequestError::Http)
         };
         let response = tokio::time::timeout(CONNECT_TIMEOUT, exchange).await;
-        let status = response.map_err(|error| error.to_string())??.status();
+        let status = response
+            .map_err(|_| PeerRequestError::Timeout(CONNECT_TIMEOUT))??
+            .status();
         // During an upgrade, a database of an older version may reject the method. It does so only after it has
         // accepted the credentials.
         Ok(status.is_success() || status == StatusCode::METHOD_NOT_ALLOWED)
@@ -161,40 +186,39 @@ impl PeerClient {
         &mut self,
         request: Request<Full<Bytes>>,
         timeout: Duration,
-    ) -> Result<PeerResponse, String> {
+    ) -> Result<PeerResponse, PeerRequestError> {
         // Taken out, so that an error leaves no connection behind.
         let mut connection = match self.connection.take() {
             Some(connection) if !connection.is_closed() => connection,
             _ => self.open().await?,
         };
         let exchange = async {
-            connection
-                .ready()
-                .await
-                .map_err(|error| error.to_string())?;
+            connection.ready().await?;
             let response = connection.send_request(request).await;
-            let (head, body) = response.map_err(|error| error.to_string())?.into_parts();
+            let (head, body) = response?.into_parts();
             let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
-            let body = body.map_err(|error| error.to_string())?.to_bytes();
-            Ok::<_, String>(parse_response(&head, &body))
+            let body = body.map_err(PeerRequestError::Body)?.to_bytes();
+            Ok::<_, PeerRequestError>(parse_response(&head, &body))
         };
         let response = tokio::time::timeout(timeout, exchange)
             .await
-            .map_err(|_| format!("no response within {} s", timeout.as_secs()))??;
+            .map_err(|_| PeerRequestError::Timeout(timeout))??;
         self.connection = Some(connection);
         Ok(response)
     }
 
-    async fn open(&self) -> Result<http1::SendRequest<Full<Bytes>>, String> {
-        let describe_error =
-            |error: &dyn std::fmt::Display| format!("{}: {error}", self.peer.address);
+    async fn open(&self) -> Result<http1::SendRequest<Full<Bytes>>, PeerRequestError> {
+        let connect_error = |error| PeerRequestError::Connect {
+            address: self.peer.address.clone(),
+            error,
+        };
         let (address, scheme) = (&self.peer.address, self.peer.scheme);
         let tls = self.tls.get().http1;
         let stream = connect(self.sockets.as_ref(), address, scheme, &tls);
-        let stream = stream.await.map_err(|error| describe_error(&error))?;
+        let stream = stream.await.map_err(connect_error)?;
         let (sender, connection) = http1::handshake(TokioIo::new(stream))
             .await
-            .map_err(|error| describe_error(&error))?;
+            .map_err(|error| connect_error(io::Error::other(error)))?;
         tokio::spawn(async move {
             if let Err(error) = connection.await {
                 tracing::debug!(%error, "a connection to a peer ended");

@@ -1,6 +1,7 @@
 //! The ordered map that stores the Raft log.
 
 use std::collections::BTreeMap;
+use std::io;
 
 use parking_lot::Mutex;
 
@@ -21,23 +22,23 @@ pub trait RaftDisk: Send + Sync + 'static {
     ///
     /// # Errors
     /// When the changes may not be on disk.
-    fn write(&self, batch: DiskBatch) -> Result<(), String>;
+    fn write(&self, batch: DiskBatch) -> io::Result<()>;
 
     /// # Errors
     /// When the disk cannot be read.
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, String>;
+    fn get(&self, key: &[u8]) -> io::Result<Option<Vec<u8>>>;
 
     /// The records in a range of keys, whose end is excluded.
     ///
     /// # Errors
     /// When the disk cannot be read.
-    fn scan(&self, from: &[u8], to: &[u8]) -> Result<Vec<KeyValue>, String>;
+    fn scan(&self, from: &[u8], to: &[u8]) -> io::Result<Vec<KeyValue>>;
 
     /// The last record in a range of keys, whose end is excluded.
     ///
     /// # Errors
     /// When the disk cannot be read.
-    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<KeyValue>, String>;
+    fn last(&self, from: &[u8], to: &[u8]) -> io::Result<Option<KeyValue>>;
 }
 
 /// A map in memory, for tests and simulations.
@@ -45,7 +46,7 @@ pub trait RaftDisk: Send + Sync + 'static {
 pub struct MemoryDisk(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
 
 impl RaftDisk for MemoryDisk {
-    fn write(&self, batch: DiskBatch) -> Result<(), String> {
+    fn write(&self, batch: DiskBatch) -> io::Result<()> {
         let mut map = self.0.lock();
         if let Some((from, to)) = batch.delete_range {
             map.retain(|key, _| *key < from || *key >= to);
@@ -54,11 +55,11 @@ impl RaftDisk for MemoryDisk {
         Ok(())
     }
 
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, String> {
+    fn get(&self, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
         Ok(self.0.lock().get(key).cloned())
     }
 
-    fn scan(&self, from: &[u8], to: &[u8]) -> Result<Vec<KeyValue>, String> {
+    fn scan(&self, from: &[u8], to: &[u8]) -> io::Result<Vec<KeyValue>> {
         let map = self.0.lock();
         let records = map.range(from.to_vec()..to.to_vec());
         Ok(records
@@ -66,7 +67,7 @@ impl RaftDisk for MemoryDisk {
             .collect())
     }
 
-    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<KeyValue>, String> {
+    fn last(&self, from: &[u8], to: &[u8]) -> io::Result<Option<KeyValue>> {
         let map = self.0.lock();
         let last = map.range(from.to_vec()..to.to_vec()).next_back();
         Ok(last.map(|(key, value)| (key.clone(), value.clone())))
@@ -78,12 +79,14 @@ pub use rocks::RocksDisk;
 
 #[cfg(feature = "rocks")]
 mod rocks {
+    use std::io;
     use std::path::Path;
 
     use rocksdb::{DB, Direction, IteratorMode, ReadOptions, WriteBatch};
 
     use super::{DiskBatch, KeyValue, RaftDisk};
     use crate::raft::identity::RaftIdentity;
+    use crate::rocks::RocksOpenError;
 
     /// A RocksDB database that syncs every write.
     pub struct RocksDisk(DB);
@@ -94,14 +97,14 @@ mod rocks {
         ///
         /// # Errors
         /// When the directory cannot be used, or is in use.
-        pub fn open(directory: &Path) -> Result<Self, String> {
+        pub fn open(directory: &Path) -> Result<Self, RocksOpenError> {
             let discard_identity = || RaftIdentity::discard(directory);
             crate::rocks::open(&directory.join("log"), 4 << 20, discard_identity).map(Self)
         }
     }
 
     impl RaftDisk for RocksDisk {
-        fn write(&self, batch: DiskBatch) -> Result<(), String> {
+        fn write(&self, batch: DiskBatch) -> io::Result<()> {
             let mut writes = WriteBatch::default();
             if let Some((from, to)) = batch.delete_range {
                 writes.delete_range(from, to);
@@ -111,34 +114,34 @@ mod rocks {
             }
             self.0
                 .write_opt(writes, &crate::rocks::sync_write_options())
-                .map_err(|error| error.to_string())
+                .map_err(io::Error::other)
         }
 
-        fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, String> {
-            self.0.get(key).map_err(|error| error.to_string())
+        fn get(&self, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
+            self.0.get(key).map_err(io::Error::other)
         }
 
-        fn scan(&self, from: &[u8], to: &[u8]) -> Result<Vec<KeyValue>, String> {
+        fn scan(&self, from: &[u8], to: &[u8]) -> io::Result<Vec<KeyValue>> {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(to);
             let mode = IteratorMode::From(from, Direction::Forward);
             let items = self.0.iterator_opt(mode, options);
             let mut records = Vec::new();
             for item in items {
-                let (key, value) = item.map_err(|error| error.to_string())?;
+                let (key, value) = item.map_err(io::Error::other)?;
                 records.push((key.into_vec(), value.into_vec()));
             }
             Ok(records)
         }
 
-        fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<KeyValue>, String> {
+        fn last(&self, from: &[u8], to: &[u8]) -> io::Result<Option<KeyValue>> {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(to);
             options.set_iterate_lower_bound(from);
             let item = self.0.iterator_opt(IteratorMode::End, options).next();
             item.transpose()
                 .map(|item| item.map(|(key, value)| (key.into_vec(), value.into_vec())))
-                .map_err(|error| error.to_string())
+                .map_err(io::Error::other)
         }
     }
 }

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use proto::RaftId;
 use serde::{Deserialize, Serialize};
 
+use super::error::RaftStoreError;
+
 /// A Raft identity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaftIdentity {
@@ -36,23 +38,21 @@ impl RaftIdentity {
     ///
     /// # Errors
     /// When the file cannot be read. Such an identity must not be replaced by accident.
-    pub fn load(directory: &Path) -> Result<Option<Self>, String> {
+    pub fn load(directory: &Path) -> Result<Option<Self>, RaftStoreError> {
         let path = Self::path(directory);
-        let describe_error = |error: String| {
-            format!(
-                "{}: {error}; remove the directory to join the cluster as a new member",
-                path.display()
-            )
-        };
         let bytes = match std::fs::read(&path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(describe_error(error.to_string())),
+            Err(error) => return Err(RaftStoreError::ReadIdentity { path, error }),
+        };
+        let corrupt = |reason| RaftStoreError::CorruptIdentity {
+            path: path.clone(),
+            reason,
         };
         let identity: Self =
-            serde_json::from_slice(&bytes).map_err(|error| describe_error(error.to_string()))?;
+            serde_json::from_slice(&bytes).map_err(|error| corrupt(error.to_string()))?;
         match identity.raft_id() {
-            0 => Err(describe_error("the file contains no Raft id".to_string())),
+            0 => Err(corrupt("the file contains no Raft id".to_string())),
             _ => Ok(Some(identity)),
         }
     }
@@ -92,14 +92,17 @@ mod tests {
     fn identity_round_trips_and_corrupt_file_is_error() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("raft");
-        assert_eq!(RaftIdentity::load(&path), Ok(None));
+        assert_eq!(RaftIdentity::load(&path).unwrap(), None);
         let identity = RaftIdentity::new(0xabc, "a:1,b:1");
         identity.save(&path).unwrap();
-        assert_eq!(RaftIdentity::load(&path), Ok(Some(identity)));
+        assert_eq!(RaftIdentity::load(&path).unwrap(), Some(identity));
         std::fs::write(path.join("identity"), "{}").unwrap();
-        assert!(RaftIdentity::load(&path).is_err());
+        assert!(matches!(
+            RaftIdentity::load(&path),
+            Err(RaftStoreError::CorruptIdentity { .. })
+        ));
         RaftIdentity::discard(&path).unwrap();
-        assert_eq!(RaftIdentity::load(&path), Ok(None));
+        assert_eq!(RaftIdentity::load(&path).unwrap(), None);
         RaftIdentity::discard(&path).unwrap();
     }
 }

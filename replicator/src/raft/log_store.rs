@@ -17,6 +17,7 @@ use openraft::{
 use tokio::sync::watch;
 
 use super::disk::{DiskBatch, RaftDisk};
+use super::error::RaftStoreError;
 use super::types::{Entry, TypeConfig, decode, encode};
 
 const VOTE_KEY: &[u8] = b"vote";
@@ -69,12 +70,13 @@ impl LogStore {
     ///
     /// # Errors
     /// When the disk cannot be written.
-    pub fn clear(&self) -> std::result::Result<(), String> {
+    pub fn clear(&self) -> std::result::Result<(), RaftStoreError> {
         let delete_range = Some((Vec::new(), vec![0xff; 16]));
         self.disk.write(DiskBatch {
             puts: Vec::new(),
             delete_range,
-        })
+        })?;
+        Ok(())
     }
 
     /// Replaces the log with one that begins after `applied`.
@@ -86,37 +88,43 @@ impl LogStore {
         applied: LogId<u64>,
         vote: &Vote<u64>,
         entries: &[Entry],
-    ) -> std::result::Result<(), String> {
-        let to_message = |error: proto::ClusterError| error.to_string();
+    ) -> std::result::Result<(), RaftStoreError> {
         let mut puts = vec![
-            (VOTE_KEY.to_vec(), encode(vote).map_err(to_message)?),
-            (PURGED_KEY.to_vec(), encode(&applied).map_err(to_message)?),
+            (
+                VOTE_KEY.to_vec(),
+                encode(vote).map_err(RaftStoreError::Record)?,
+            ),
+            (
+                PURGED_KEY.to_vec(),
+                encode(&applied).map_err(RaftStoreError::Record)?,
+            ),
         ];
         for entry in entries {
-            let value = encode(entry).map_err(to_message)?;
+            let value = encode(entry).map_err(RaftStoreError::Record)?;
             puts.push((entry_key(entry.get_log_id().index), value));
         }
         self.disk.write(DiskBatch {
             puts,
             delete_range: Some((Vec::new(), vec![0xff; 16])),
-        })
+        })?;
+        Ok(())
     }
 
     /// The last vote.
     ///
     /// # Errors
     /// When the disk cannot be read.
-    pub fn vote(&self) -> std::result::Result<Option<Vote<u64>>, String> {
+    pub fn vote(&self) -> std::result::Result<Option<Vote<u64>>, RaftStoreError> {
         let bytes = self.disk.get(VOTE_KEY)?;
         let vote = bytes.map(|bytes| decode(&bytes)).transpose();
-        vote.map_err(|error| error.to_string())
+        vote.map_err(RaftStoreError::Record)
     }
 
     /// Whether the log has a vote or an entry.
     ///
     /// # Errors
     /// When the disk cannot be read.
-    pub fn is_initialized(&self) -> std::result::Result<bool, String> {
+    pub fn is_initialized(&self) -> std::result::Result<bool, RaftStoreError> {
         let (from, to) = entry_key_range();
         let has_entries = self.disk.last(&from, &to)?.is_some();
         Ok(has_entries
@@ -128,11 +136,11 @@ impl LogStore {
     ///
     /// # Errors
     /// When the disk cannot be read.
-    pub fn purged_index(&self) -> std::result::Result<u64, String> {
+    pub fn purged_index(&self) -> std::result::Result<u64, RaftStoreError> {
         let Some(bytes) = self.disk.get(PURGED_KEY)? else {
             return Ok(0);
         };
-        let purged: LogId<u64> = decode(&bytes).map_err(|error| error.to_string())?;
+        let purged: LogId<u64> = decode(&bytes).map_err(RaftStoreError::Record)?;
         Ok(purged.index + 1)
     }
 
@@ -156,7 +164,7 @@ impl LogStore {
         let written = crate::blocking::run(move || disk.write(batch)).await;
         match written {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(message)) => Err(poison(message).into()),
+            Ok(Err(error)) => Err(poison(error.to_string()).into()),
             Err(error) => Err(poison(error.to_string()).into()),
         }
     }

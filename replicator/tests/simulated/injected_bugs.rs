@@ -1,6 +1,7 @@
 //! Deliberate faults, first of all disks that report writes which they have not done. The simulation must detect them,
 //! or it proves nothing.
 
+use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
@@ -137,7 +138,7 @@ impl SimulatedRaftDisk {
 }
 
 impl RaftDisk for SimulatedRaftDisk {
-    fn write(&self, batch: DiskBatch) -> Result<(), String> {
+    fn write(&self, batch: DiskBatch) -> io::Result<()> {
         let number = self.writes.fetch_add(1, Ordering::Relaxed);
         if !self.drops_writes || number % LOSS_PERIOD != 1 {
             let (puts, delete_range) = (batch.puts.clone(), batch.delete_range.clone());
@@ -148,15 +149,15 @@ impl RaftDisk for SimulatedRaftDisk {
         self.visible.read().write(batch)
     }
 
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, String> {
+    fn get(&self, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
         self.visible.read().get(key)
     }
 
-    fn scan(&self, from: &[u8], to: &[u8]) -> Result<Vec<KeyValue>, String> {
+    fn scan(&self, from: &[u8], to: &[u8]) -> io::Result<Vec<KeyValue>> {
         self.visible.read().scan(from, to)
     }
 
-    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<KeyValue>, String> {
+    fn last(&self, from: &[u8], to: &[u8]) -> io::Result<Option<KeyValue>> {
         self.visible.read().last(from, to)
     }
 }

@@ -10,7 +10,9 @@ use proto::v1::change::Kind;
 use proto::v1::log_entry::Payload;
 use proto::v1::{ApplyRequest, Blank, Change, LogEntry, RaftPosition, SetClusterId};
 
+use crate::cluster::RaftStartError;
 use crate::node::Node;
+use crate::raft::error::RaftStoreError;
 use crate::raft::identity::RaftIdentity;
 use crate::raft::log_store::LogStore;
 use crate::raft::types::{Entry, Proposal, RaftNode, to_log_id, to_position};
@@ -28,10 +30,10 @@ pub async fn bootstrap(
     node: &Arc<Node>,
     directory: &Path,
     raft_log: &LogStore,
-) -> Result<RaftIdentity, String> {
+) -> Result<RaftIdentity, RaftStartError> {
     let raft_id = node.random.next().max(1);
     let state = node.database.state().await;
-    let state = state.map_err(|error| error.to_string())?;
+    let state = state.map_err(RaftStartError::Database)?;
     let applied = match state.applied.as_ref().and_then(to_log_id) {
         Some(applied) => applied,
         None => apply_first_entry(node, raft_id).await?,
@@ -39,7 +41,7 @@ pub async fn bootstrap(
     let vote = raft_log.vote()?.unwrap_or_default();
     let term = applied.leader_id.term.max(vote.leader_id.term) + 1;
     // The identity is discarded first: with an identity but without the log, this node would have forgotten its votes.
-    RaftIdentity::discard(directory).map_err(|error| error.to_string())?;
+    RaftIdentity::discard(directory).map_err(RaftStoreError::Disk)?;
     let member = RaftNode {
         addr: node.address().to_string(),
     };
@@ -74,12 +76,15 @@ pub async fn bootstrap(
     let identity = RaftIdentity::new(raft_id, "");
     identity
         .save(directory)
-        .map_err(|error| format!("{}: {error}", directory.display()))?;
+        .map_err(|error| RaftStoreError::WriteIdentity {
+            directory: directory.to_owned(),
+            error,
+        })?;
     Ok(identity)
 }
 
 /// Applies an empty first entry, after which the Raft log can begin.
-async fn apply_first_entry(node: &Node, raft_id: u64) -> Result<LogId<u64>, String> {
+async fn apply_first_entry(node: &Node, raft_id: u64) -> Result<LogId<u64>, RaftStartError> {
     let first = LogId::new(CommittedLeaderId::new(1, raft_id), 0);
     let position: RaftPosition = to_position(&first);
     let entry = LogEntry {
@@ -91,6 +96,6 @@ async fn apply_first_entry(node: &Node, raft_id: u64) -> Result<LogId<u64>, Stri
         entries: vec![entry],
     };
     let applied = node.database.apply(request).await;
-    applied.map_err(|error| error.to_string())?;
+    applied.map_err(RaftStartError::Database)?;
     Ok(first)
 }

@@ -11,12 +11,13 @@ use tokio::time::Instant;
 
 use super::plan::{FormationStep, FormationView, PeerView, is_ready, next_step};
 use super::standalone;
-use crate::cluster::{restart, start, stop};
+use crate::cluster::{RaftStartError, restart, start, stop};
 use crate::database_monitor::refresh_state;
 use crate::database_monitor::was_rolled_back;
 use crate::heartbeat::introduction::introduction;
 use crate::node::Node;
 use crate::peer::directory::Heartbeat;
+use crate::raft::error::RaftStoreError;
 use crate::raft::identity::RaftIdentity;
 use crate::raft::log_store::LogStore;
 use crate::raft::types::RaftNode;
@@ -72,7 +73,11 @@ pub fn founding_id(address: &str) -> u64 {
 ///
 /// # Errors
 /// When the identity or the Raft log cannot be used.
-pub async fn run(node: Arc<Node>, directory: PathBuf, raft_log: LogStore) -> Result<(), String> {
+pub async fn run(
+    node: Arc<Node>,
+    directory: PathBuf,
+    raft_log: LogStore,
+) -> Result<(), RaftStartError> {
     let state = wait_for_database(&node).await;
     let mut identity = RaftIdentity::load(&directory)?;
     let applied = state.applied.map_or(0, |applied| applied.index);
@@ -176,7 +181,7 @@ async fn wait_for_database(node: &Node) -> proto::v1::StateResponse {
 fn current_phase(
     identity: Option<&RaftIdentity>,
     raft_log: &LogStore,
-) -> Result<RaftPhase, String> {
+) -> Result<RaftPhase, RaftStoreError> {
     Ok(match identity {
         None => RaftPhase::Undecided,
         Some(identity) if !identity.seeds.is_empty() && !raft_log.is_initialized()? => {
@@ -239,9 +244,12 @@ fn build_view(node: &Node, phase: RaftPhase, is_rejoining: bool) -> FormationVie
     }
 }
 
-fn discard_identity(directory: &std::path::Path, raft_log: &LogStore) -> Result<(), String> {
+fn discard_identity(
+    directory: &std::path::Path,
+    raft_log: &LogStore,
+) -> Result<(), RaftStoreError> {
     // The identity is discarded first: with an identity but without the log, this node would have forgotten its votes.
-    RaftIdentity::discard(directory).map_err(|error| error.to_string())?;
+    RaftIdentity::discard(directory)?;
     raft_log.clear()
 }
 
@@ -250,14 +258,14 @@ async fn adopt_identity(
     directory: &std::path::Path,
     identity: RaftIdentity,
     raft_log: &LogStore,
-) -> Result<RaftIdentity, String> {
+) -> Result<RaftIdentity, RaftStartError> {
     raft_log.clear()?;
-    identity.save(directory).map_err(|error| {
-        format!(
-            "cannot write the Raft identity to {}: {error}",
-            directory.display()
-        )
-    })?;
+    identity
+        .save(directory)
+        .map_err(|error| RaftStoreError::WriteIdentity {
+            directory: directory.to_owned(),
+            error,
+        })?;
     start(node, &identity, raft_log).await?;
     Ok(identity)
 }

@@ -1,6 +1,6 @@
 //! Runs the Raft library's own tests for log stores, and tests a failing disk.
 
-use std::io::Cursor;
+use std::io::{self, Cursor};
 use std::sync::atomic::AtomicU64;
 
 use openraft::storage::{RaftStateMachine, Snapshot};
@@ -145,23 +145,23 @@ struct FailingDisk {
 }
 
 impl RaftDisk for FailingDisk {
-    fn write(&self, batch: DiskBatch) -> std::result::Result<(), String> {
+    fn write(&self, batch: DiskBatch) -> io::Result<()> {
         if self.should_fail.load(Ordering::Relaxed) {
-            Err("no space left".into())
+            Err(io::Error::other("no space left"))
         } else {
             self.disk.write(batch)
         }
     }
 
-    fn get(&self, key: &[u8]) -> std::result::Result<Option<Vec<u8>>, String> {
+    fn get(&self, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
         self.disk.get(key)
     }
 
-    fn scan(&self, from: &[u8], to: &[u8]) -> std::result::Result<Vec<KeyValue>, String> {
+    fn scan(&self, from: &[u8], to: &[u8]) -> io::Result<Vec<KeyValue>> {
         self.disk.scan(from, to)
     }
 
-    fn last(&self, from: &[u8], to: &[u8]) -> std::result::Result<Option<KeyValue>, String> {
+    fn last(&self, from: &[u8], to: &[u8]) -> io::Result<Option<KeyValue>> {
         self.disk.last(from, to)
     }
 }
