@@ -10,6 +10,7 @@ use bytes::Bytes;
 use certificates::{ClientTlsFiles, PemContents, TlsError};
 use clap::Args;
 use http_body_util::{BodyExt, Full};
+use http_client::HttpClientError;
 use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER};
@@ -170,7 +171,7 @@ impl HttpSession {
         time_limit: Duration,
     ) -> Result<Response<Incoming>, ConnectionError> {
         let request = self.connection.build_request(method, path, headers, body);
-        let request = request.map_err(|message| self.unreachable_error(message))?;
+        let request = request.map_err(|error| self.unreachable_error(error))?;
         let open_sender = self.sender.take().filter(|sender| !sender.is_closed());
         let connection = &self.connection;
         let round_trip = async {
@@ -179,18 +180,17 @@ impl HttpSession {
                 None => connection.open().await?,
             };
             let ready = sender.ready().await;
-            ready.map_err(|error| error.to_string())?;
+            ready.map_err(|error| connection.unreachable_error(error))?;
             let response = sender.send_request(request).await;
-            Ok::<_, String>((response.map_err(|error| error.to_string())?, sender))
+            let response = response.map_err(|error| connection.unreachable_error(error))?;
+            Ok::<_, ConnectionError>((response, sender))
         };
         let response = self
             .runtime
             .block_on(async { timeout(time_limit, round_trip).await });
-        let (response, sender) = response
-            .map_err(|_| {
-                self.unreachable_error(format!("no response within {} s", time_limit.as_secs()))
-            })?
-            .map_err(|message| self.unreachable_error(message))?;
+        let (response, sender) = response.map_err(|_| {
+            self.unreachable_error(format!("no response within {} s", time_limit.as_secs()))
+        })??;
         self.sender = Some(sender);
         Ok(response)
     }
@@ -430,7 +430,7 @@ impl Connection {
         path: &str,
         headers: &[(String, String)],
         body: Bytes,
-    ) -> Result<Request<Full<Bytes>>, String> {
+    ) -> Result<Request<Full<Bytes>>, HttpClientError> {
         let (host, port) = http_client::host_and_port(&self.url)?;
         // Behind a proxy, the node's routes may start with a prefix.
         let path = format!("{}{path}", self.url.path().trim_end_matches('/'));
@@ -448,26 +448,31 @@ impl Connection {
         for (name, value) in &self.headers {
             request = request.header(*name, *value);
         }
-        let request = request.body(Full::new(body));
-        request.map_err(|error| error.to_string())
+        Ok(request.body(Full::new(body))?)
     }
 
-    async fn open(&self) -> Result<SendRequest<Full<Bytes>>, String> {
+    async fn open(&self) -> Result<SendRequest<Full<Bytes>>, ConnectionError> {
         let Some(path) = &self.unix_socket else {
             let tls = match self.url.scheme() {
-                "https" => Some(self.tls_config().map_err(|error| error.to_string())?),
+                "https" => Some(
+                    self.tls_config()
+                        .map_err(|error| self.unreachable_error(error))?,
+                ),
                 _ => None,
             };
-            return http_client::connect(&self.url, tls).await;
+            let sender = http_client::connect(&self.url, tls).await;
+            return sender.map_err(|error| self.unreachable_error(error));
         };
         let connect = async {
             let stream = UnixStream::connect(path).await;
-            let stream = stream.map_err(|error| format!("{}: {error}", path.display()))?;
-            http_client::handshake(stream).await
+            let stream = stream
+                .map_err(|error| self.unreachable_error(format!("{}: {error}", path.display())))?;
+            let sender = http_client::handshake(stream).await;
+            sender.map_err(|error| self.unreachable_error(error))
         };
         timeout(http_client::CONNECT_TIMEOUT, connect)
             .await
-            .map_err(|_| "connection timed out")?
+            .map_err(|_| self.unreachable_error(HttpClientError::ConnectTimeout))?
     }
 
     fn tls_config(&self) -> Result<Arc<ClientConfig>, TlsError> {

@@ -8,7 +8,7 @@ use http_body_util::Full;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{InvalidDnsNameError, ServerName};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -17,12 +17,32 @@ use url::Url;
 /// Includes the TLS handshake.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The reason why a server could not be reached, or did not respond.
+#[derive(Debug, thiserror::Error)]
+pub enum HttpClientError {
+    #[error("the URL has no host")]
+    NoHost,
+    #[error(transparent)]
+    InvalidServerName(#[from] InvalidDnsNameError),
+    #[error(transparent)]
+    InvalidRequest(#[from] hyper::http::Error),
+    /// An error of the socket or of TLS.
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error(transparent)]
+    Http(#[from] hyper::Error),
+    #[error("connection timed out")]
+    ConnectTimeout,
+    #[error("the request timed out")]
+    RequestTimeout,
+}
+
 /// The host and port of a URL. The port defaults to that of the scheme, or else to InfluxDB's.
 ///
 /// # Errors
 /// When the URL has no host.
-pub fn host_and_port(url: &Url) -> Result<(&str, u16), String> {
-    let host = url.host_str().ok_or("the URL has no host")?;
+pub fn host_and_port(url: &Url) -> Result<(&str, u16), HttpClientError> {
+    let host = url.host_str().ok_or(HttpClientError::NoHost)?;
     Ok((host, url.port_or_known_default().unwrap_or(8086)))
 }
 
@@ -33,35 +53,32 @@ pub fn host_and_port(url: &Url) -> Result<(&str, u16), String> {
 pub async fn connect(
     url: &Url,
     tls: Option<Arc<ClientConfig>>,
-) -> Result<SendRequest<Full<Bytes>>, String> {
+) -> Result<SendRequest<Full<Bytes>>, HttpClientError> {
     let connecting = async {
         let (host, port) = host_and_port(url)?;
         let host = host.trim_matches(['[', ']']);
-        let stream = TcpStream::connect((host, port)).await;
-        let stream = stream.map_err(|error| error.to_string())?;
+        let stream = TcpStream::connect((host, port)).await?;
         let Some(tls) = tls else {
             return handshake(stream).await;
         };
-        let name = ServerName::try_from(host.to_string()).map_err(|error| error.to_string())?;
-        let tls_stream = TlsConnector::from(tls).connect(name, stream).await;
-        handshake(tls_stream.map_err(|error| error.to_string())?).await
+        let name = ServerName::try_from(host.to_string())?;
+        let tls_stream = TlsConnector::from(tls).connect(name, stream).await?;
+        handshake(tls_stream).await
     };
     tokio::time::timeout(CONNECT_TIMEOUT, connecting)
         .await
-        .map_err(|_| "connection timed out")?
+        .map_err(|_| HttpClientError::ConnectTimeout)?
 }
 
 /// Performs the HTTP handshake on a connection.
 ///
 /// # Errors
 /// When the other side closes the connection.
-pub async fn handshake<S>(stream: S) -> Result<SendRequest<Full<Bytes>>, String>
+pub async fn handshake<S>(stream: S) -> Result<SendRequest<Full<Bytes>>, HttpClientError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let (sender, connection) = http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(|error| error.to_string())?;
+    let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     // The task ends when the connection is no longer used.
     tokio::spawn(connection);
     Ok(sender)

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http_body_util::Full;
+use http_client::HttpClientError;
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper::{Method, Request, StatusCode};
@@ -21,12 +22,21 @@ use super::{PASSED_HEADER, SubscriptionTarget};
 const DATAGRAM_BYTES_MAX: usize = 1_400;
 
 /// The reason why points were not delivered.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub enum DeliveryError {
     /// A retry may succeed.
-    Temporary(String),
+    Temporary(DeliveryCause),
     /// The destination refuses these points.
-    Rejected(String),
+    Rejected(DeliveryCause),
+}
+
+/// What went wrong in a delivery.
+#[derive(Debug, thiserror::Error)]
+pub enum DeliveryCause {
+    #[error(transparent)]
+    Transport(#[from] HttpClientError),
+    #[error("{0}")]
+    Status(StatusCode),
 }
 
 /// A destination of a subscription.
@@ -69,36 +79,37 @@ impl SubscriptionDestination {
             return self
                 .send_datagrams(&lines)
                 .await
-                .map_err(DeliveryError::Temporary);
+                .map_err(|error| DeliveryError::Temporary(error.into()));
         }
         let request = self
             .build_request(target, lines, delivered_by)
-            .map_err(DeliveryError::Rejected)?;
+            .map_err(|error| DeliveryError::Rejected(error.into()))?;
         let timeout = self.timeout;
         let status = tokio::time::timeout(timeout, self.send_request(request)).await;
         let status = status
-            .unwrap_or_else(|_| Err("the request timed out".to_string()))
-            .map_err(DeliveryError::Temporary)?;
+            .unwrap_or(Err(HttpClientError::RequestTimeout))
+            .map_err(|error| DeliveryError::Temporary(error.into()))?;
         match status {
             status if status.is_success() => Ok(()),
             status if status.is_server_error() || is_temporary(status) => {
-                Err(DeliveryError::Temporary(status.to_string()))
+                Err(DeliveryError::Temporary(DeliveryCause::Status(status)))
             }
-            status => Err(DeliveryError::Rejected(status.to_string())),
+            status => Err(DeliveryError::Rejected(DeliveryCause::Status(status))),
         }
     }
 
-    async fn send_request(&mut self, request: Request<Full<Bytes>>) -> Result<StatusCode, String> {
+    async fn send_request(
+        &mut self,
+        request: Request<Full<Bytes>>,
+    ) -> Result<StatusCode, HttpClientError> {
         // Taken out of `self`, so that a failed connection is not reused.
         let cached = self.connection.take().filter(|cached| !cached.is_closed());
         let mut connection = match cached {
             Some(cached) => cached,
             None => http_client::connect(&self.url, self.tls.clone()).await?,
         };
-        let ready = connection.ready().await;
-        ready.map_err(|error| error.to_string())?;
-        let response = connection.send_request(request).await;
-        let status = response.map_err(|error| error.to_string())?.status();
+        connection.ready().await?;
+        let status = connection.send_request(request).await?.status();
         self.connection = Some(connection);
         Ok(status)
     }
@@ -108,7 +119,7 @@ impl SubscriptionDestination {
         (database, policy): &SubscriptionTarget,
         lines: Bytes,
         delivered_by: &str,
-    ) -> Result<Request<Full<Bytes>>, String> {
+    ) -> Result<Request<Full<Bytes>>, HttpClientError> {
         let mut query = url::form_urlencoded::Serializer::new(String::new());
         query.extend_pairs([("consistency", "one"), ("precision", "ns")]);
         query.extend_pairs([("db", database), ("rp", policy)]);
@@ -128,13 +139,11 @@ impl SubscriptionDestination {
             let credentials = BASE64_STANDARD.encode(credentials);
             request = request.header(AUTHORIZATION, format!("Basic {credentials}"));
         }
-        request
-            .body(Full::new(lines))
-            .map_err(|error| error.to_string())
+        Ok(request.body(Full::new(lines))?)
     }
 
     /// Sends as many whole lines in each datagram as fit.
-    async fn send_datagrams(&self, lines: &[u8]) -> Result<(), String> {
+    async fn send_datagrams(&self, lines: &[u8]) -> Result<(), HttpClientError> {
         let (host, port) = http_client::host_and_port(&self.url)?;
         let sending = async {
             let socket = if host.starts_with('[') {
@@ -150,7 +159,7 @@ impl SubscriptionDestination {
             }
             Ok::<_, std::io::Error>(())
         };
-        sending.await.map_err(|error| error.to_string())
+        Ok(sending.await?)
     }
 }
 
