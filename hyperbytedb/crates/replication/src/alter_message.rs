@@ -4,6 +4,8 @@ use points::FieldType;
 use proto::v1::{self, change::Kind};
 use storage::{DeclaredType, FieldChange, MeasurementRename, NameChange, QueryEdit, SchemaChange};
 
+use super::error::ChangeDecodeError;
+
 pub fn encode_database_rename(name: NameChange) -> Kind {
     Kind::RenameDatabase(encode_name_change(name))
 }
@@ -22,14 +24,12 @@ pub fn encode_measurement_rename(rename: MeasurementRename) -> Kind {
 
 /// # Errors
 /// When the names are missing.
-pub fn decode_measurement_rename(rename: v1::RenameMeasurement) -> Result<SchemaChange, String> {
+pub fn decode_measurement_rename(
+    rename: v1::RenameMeasurement,
+) -> Result<SchemaChange, ChangeDecodeError> {
     Ok(SchemaChange::RenameMeasurement(MeasurementRename {
         database: rename.database,
-        name: decode_name_change(
-            rename
-                .name
-                .ok_or("measurement rename is missing its names")?,
-        ),
+        name: decode_name_change(rename.name.ok_or(ChangeDecodeError::MissingNames)?),
         renames_seen: rename.renames_seen,
     }))
 }
@@ -45,13 +45,13 @@ pub fn encode_field_change(change: FieldChange) -> Kind {
 
 /// # Errors
 /// When this version does not know the type.
-pub fn decode_field_change(alter: v1::AlterField) -> Result<SchemaChange, String> {
+pub fn decode_field_change(alter: v1::AlterField) -> Result<SchemaChange, ChangeDecodeError> {
     let field_type = FieldType::from_name(&alter.field_type);
     Ok(SchemaChange::AlterField(FieldChange {
         database: alter.database,
         measurement: alter.measurement,
         field: alter.field,
-        declared: DeclaredType(field_type.ok_or("field type is not known to this version")?),
+        declared: DeclaredType(field_type.ok_or(ChangeDecodeError::UnknownFieldType)?),
     }))
 }
 

@@ -119,9 +119,9 @@ fn decode_payload(engine: &Engine, payload: Option<Payload>) -> Result<DecodedPa
         kind => match decode_change(kind) {
             Ok(change) => (RaftEntryContent::Change(change), None),
             // All nodes of this version reject the change. Waiting for it instead would block all later changes.
-            Err(message) => (
+            Err(error) => (
                 RaftEntryContent::Blank,
-                Some((ErrorCode::UnknownChange, message)),
+                Some((ErrorCode::UnknownChange, error.to_string())),
             ),
         },
     })

@@ -5,6 +5,8 @@ use storage::{
     BackfillProgress, BackfillRange, BackfillState, BackfillStep, SchemaChange, Version,
 };
 
+use super::error::ChangeDecodeError;
+
 /// Converts a change of a backfill to its message.
 pub fn encode(database: String, query: String, step: BackfillStep) -> Kind {
     let step = match step {
@@ -39,11 +41,8 @@ pub fn encode(database: String, query: String, step: BackfillStep) -> Kind {
 ///
 /// # Errors
 /// When this version does not know the step.
-pub fn decode(message: v1::Backfill) -> Result<SchemaChange, String> {
-    let step = match message
-        .step
-        .ok_or("backfill step is not known to this version")?
-    {
+pub fn decode(message: v1::Backfill) -> Result<SchemaChange, ChangeDecodeError> {
+    let step = match message.step.ok_or(ChangeDecodeError::UnknownBackfillStep)? {
         Step::Start(start) => BackfillStep::Start {
             range: BackfillRange {
                 from_ns: start.from_ns,
@@ -80,15 +79,15 @@ fn encode_state(state: BackfillState) -> v1::BackfillState {
     }
 }
 
-fn decode_state(number: i32) -> Result<BackfillState, String> {
+fn decode_state(number: i32) -> Result<BackfillState, ChangeDecodeError> {
     match v1::BackfillState::try_from(number) {
         Ok(v1::BackfillState::Running) => Ok(BackfillState::Running),
         Ok(v1::BackfillState::Finished) => Ok(BackfillState::Finished),
         Ok(v1::BackfillState::Cancelled) => Ok(BackfillState::Cancelled),
         Ok(v1::BackfillState::Failed) => Ok(BackfillState::Failed),
-        Ok(v1::BackfillState::Unspecified) | Err(_) => Err(format!(
-            "backfill state {number} is not known to this version"
-        )),
+        Ok(v1::BackfillState::Unspecified) | Err(_) => {
+            Err(ChangeDecodeError::UnknownBackfillState(number))
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use storage::{
     Subscription, Version,
 };
 
-use super::error::ReplicationError;
+use super::error::{ChangeDecodeError, ReplicationError};
 use super::{alter_message, backfill};
 
 /// Converts a change to its message.
@@ -116,9 +116,8 @@ fn encode_migration(step: &MigrationStep) -> Result<Kind, ReplicationError> {
     Ok(Kind::Migration(json.into()))
 }
 
-fn decode_migration(json: &[u8]) -> Result<SchemaChange, String> {
-    let step =
-        serde_json::from_slice(json).map_err(|error| format!("invalid migration step: {error}"))?;
+fn decode_migration(json: &[u8]) -> Result<SchemaChange, ChangeDecodeError> {
+    let step = serde_json::from_slice(json).map_err(ChangeDecodeError::InvalidMigrationStep)?;
     Ok(SchemaChange::Migration(step))
 }
 
@@ -257,13 +256,13 @@ fn encode_privilege(privilege: Privilege) -> i32 {
     number.into()
 }
 
-fn decode_privilege(number: i32) -> Result<Privilege, String> {
+fn decode_privilege(number: i32) -> Result<Privilege, ChangeDecodeError> {
     match v1::Privilege::try_from(number) {
         Ok(v1::Privilege::Unspecified) => Ok(Privilege::None),
         Ok(v1::Privilege::Read) => Ok(Privilege::Read),
         Ok(v1::Privilege::Write) => Ok(Privilege::Write),
         Ok(v1::Privilege::All) => Ok(Privilege::All),
-        Err(_) => Err(format!("privilege {number} is not known to this version")),
+        Err(_) => Err(ChangeDecodeError::UnknownPrivilege(number)),
     }
 }
 
@@ -271,97 +270,96 @@ fn decode_privilege(number: i32) -> Result<Privilege, String> {
 ///
 /// # Errors
 /// When this version does not know the change.
-pub(super) fn decode_change(kind: Option<Kind>) -> Result<SchemaChange, String> {
-    Ok(
-        match kind.ok_or("schema change is not known to this version")? {
-            Kind::CreateDatabase(create) => SchemaChange::CreateDatabase {
-                name: create.name,
-                policy: create
-                    .policy
-                    .map(|policy| (policy.name, decode_policy(policy.change))),
-            },
-            Kind::Migration(json) => decode_migration(&json)?,
-            Kind::DropDatabase(drop) => SchemaChange::DropDatabase { name: drop.name },
-            Kind::CreatePolicy(create) => SchemaChange::CreatePolicy {
-                database: create.database,
-                name: create.name,
-                policy: decode_policy(create.change),
-            },
-            Kind::AlterPolicy(alter) => SchemaChange::AlterPolicy {
-                database: alter.database,
-                name: alter.name,
-                policy: decode_policy(alter.change),
-            },
-            Kind::DropPolicy(drop) => SchemaChange::DropPolicy {
-                database: drop.database,
-                name: drop.name,
-            },
-            Kind::Delete(delete) => decode_delete(delete)?,
-            Kind::DropMeasurement(drop) => SchemaChange::DropMeasurement {
-                database: drop.database,
-                name: drop.measurement,
-            },
-            Kind::DropFields(drop) => SchemaChange::DropFields {
-                database: drop.database,
-                measurement: drop.measurement,
-                fields: drop.fields,
-            },
-            Kind::AlterField(alter) => alter_message::decode_field_change(alter)?,
-            Kind::RenameDatabase(name) => alter_message::decode_database_rename(name),
-            Kind::RenameMeasurement(rename) => alter_message::decode_measurement_rename(rename)?,
-            Kind::CreateUser(create) => SchemaChange::CreateUser {
-                name: create.name,
-                hash: create.hash,
-                admin: create.admin,
-            },
-            Kind::DropUser(drop) => SchemaChange::DropUser { name: drop.name },
-            Kind::SetPassword(set) => SchemaChange::SetPassword {
-                name: set.name,
-                hash: set.hash,
-                expected_hash: set.instead_of,
-            },
-            Kind::Grant(grant) => SchemaChange::Grant {
-                privilege: decode_privilege(grant.privilege)?,
-                user: grant.user,
-                database: grant.database,
-            },
-            Kind::Revoke(revoke) => SchemaChange::Revoke {
-                privilege: decode_privilege(revoke.privilege)?,
-                user: revoke.user,
-                database: revoke.database,
-            },
-            Kind::CreateContinuousQuery(create) => SchemaChange::CreateContinuousQuery {
-                database: create.database,
-                query: ContinuousQuery {
-                    name: create.name,
-                    text: create.text,
-                    owner: create.owner,
-                    created: Version::ZERO,
-                },
-            },
-            Kind::Backfill(message) => backfill::decode(message)?,
-            Kind::DropContinuousQuery(drop) => SchemaChange::DropContinuousQuery {
-                database: drop.database,
-                name: drop.name,
-            },
-            Kind::CreateSubscription(create) => decode_subscription(create),
-            Kind::DropSubscription(drop) => SchemaChange::DropSubscription {
-                database: drop.database,
-                policy: drop.policy,
-                name: drop.name,
-            },
-            Kind::SetMembers(_) | Kind::SetClusterId(_) | Kind::PurgeTombstones(_) => {
-                return Err("this version does not support this kind of schema change".to_string());
-            }
+pub(super) fn decode_change(kind: Option<Kind>) -> Result<SchemaChange, ChangeDecodeError> {
+    Ok(match kind.ok_or(ChangeDecodeError::UnknownChange)? {
+        Kind::CreateDatabase(create) => SchemaChange::CreateDatabase {
+            name: create.name,
+            policy: create
+                .policy
+                .map(|policy| (policy.name, decode_policy(policy.change))),
         },
-    )
+        Kind::Migration(json) => decode_migration(&json)?,
+        Kind::DropDatabase(drop) => SchemaChange::DropDatabase { name: drop.name },
+        Kind::CreatePolicy(create) => SchemaChange::CreatePolicy {
+            database: create.database,
+            name: create.name,
+            policy: decode_policy(create.change),
+        },
+        Kind::AlterPolicy(alter) => SchemaChange::AlterPolicy {
+            database: alter.database,
+            name: alter.name,
+            policy: decode_policy(alter.change),
+        },
+        Kind::DropPolicy(drop) => SchemaChange::DropPolicy {
+            database: drop.database,
+            name: drop.name,
+        },
+        Kind::Delete(delete) => decode_delete(delete)?,
+        Kind::DropMeasurement(drop) => SchemaChange::DropMeasurement {
+            database: drop.database,
+            name: drop.measurement,
+        },
+        Kind::DropFields(drop) => SchemaChange::DropFields {
+            database: drop.database,
+            measurement: drop.measurement,
+            fields: drop.fields,
+        },
+        Kind::AlterField(alter) => alter_message::decode_field_change(alter)?,
+        Kind::RenameDatabase(name) => alter_message::decode_database_rename(name),
+        Kind::RenameMeasurement(rename) => alter_message::decode_measurement_rename(rename)?,
+        Kind::CreateUser(create) => SchemaChange::CreateUser {
+            name: create.name,
+            hash: create.hash,
+            admin: create.admin,
+        },
+        Kind::DropUser(drop) => SchemaChange::DropUser { name: drop.name },
+        Kind::SetPassword(set) => SchemaChange::SetPassword {
+            name: set.name,
+            hash: set.hash,
+            expected_hash: set.instead_of,
+        },
+        Kind::Grant(grant) => SchemaChange::Grant {
+            privilege: decode_privilege(grant.privilege)?,
+            user: grant.user,
+            database: grant.database,
+        },
+        Kind::Revoke(revoke) => SchemaChange::Revoke {
+            privilege: decode_privilege(revoke.privilege)?,
+            user: revoke.user,
+            database: revoke.database,
+        },
+        Kind::CreateContinuousQuery(create) => SchemaChange::CreateContinuousQuery {
+            database: create.database,
+            query: ContinuousQuery {
+                name: create.name,
+                text: create.text,
+                owner: create.owner,
+                created: Version::ZERO,
+            },
+        },
+        Kind::Backfill(message) => backfill::decode(message)?,
+        Kind::DropContinuousQuery(drop) => SchemaChange::DropContinuousQuery {
+            database: drop.database,
+            name: drop.name,
+        },
+        Kind::CreateSubscription(create) => decode_subscription(create),
+        Kind::DropSubscription(drop) => SchemaChange::DropSubscription {
+            database: drop.database,
+            policy: drop.policy,
+            name: drop.name,
+        },
+        Kind::SetMembers(_) | Kind::SetClusterId(_) | Kind::PurgeTombstones(_) => {
+            return Err(ChangeDecodeError::UnsupportedChange);
+        }
+    })
 }
 
-fn decode_delete(delete: v1::Delete) -> Result<SchemaChange, String> {
+fn decode_delete(delete: v1::Delete) -> Result<SchemaChange, ChangeDecodeError> {
     let series = match delete.series.as_ref() {
         [] => SeriesPredicate::All,
-        bytes => serde_json::from_slice(bytes)
-            .map_err(|error| format!("the condition of a delete is corrupt: {error}"))?,
+        bytes => {
+            serde_json::from_slice(bytes).map_err(ChangeDecodeError::CorruptDeleteCondition)?
+        }
     };
     Ok(SchemaChange::Delete {
         database: delete.database,

@@ -6,6 +6,29 @@ use proto::{ClusterError, ErrorCode};
 use query::error::QueryError;
 use storage::StorageError;
 
+/// The reason why a message is not a schema change that this version can apply.
+#[derive(Debug, thiserror::Error)]
+pub enum ChangeDecodeError {
+    #[error("schema change is not known to this version")]
+    UnknownChange,
+    #[error("this version does not support this kind of schema change")]
+    UnsupportedChange,
+    #[error("field type is not known to this version")]
+    UnknownFieldType,
+    #[error("privilege {0} is not known to this version")]
+    UnknownPrivilege(i32),
+    #[error("backfill step is not known to this version")]
+    UnknownBackfillStep,
+    #[error("backfill state {0} is not known to this version")]
+    UnknownBackfillState(i32),
+    #[error("measurement rename is missing its names")]
+    MissingNames,
+    #[error("invalid migration step: {0}")]
+    InvalidMigrationStep(serde_json::Error),
+    #[error("the condition of a delete is corrupt: {0}")]
+    CorruptDeleteCondition(serde_json::Error),
+}
+
 /// The reason why the cluster did not fulfil a request.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ReplicationError {

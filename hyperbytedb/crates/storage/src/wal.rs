@@ -1,6 +1,7 @@
 //! The write-ahead log (WAL): the format of its entries, and how they are appended, replayed and truncated.
 
 mod entry;
+mod error;
 mod ring;
 mod segments;
 mod watermarks;

@@ -161,10 +161,10 @@ impl Engine {
         let mut pending = Vec::with_capacity(entries.len());
         for bytes in entries {
             let entry =
-                decode_entry(&bytes).map_err(|message| StorageError::CorruptReplicatedEntry {
+                decode_entry(&bytes).map_err(|error| StorageError::CorruptReplicatedEntry {
                     node: 0,
                     position: 0,
-                    message,
+                    message: error.to_string(),
                 })?;
             pending.extend(admit_rows(&self.state, bytes.to_vec(), entry));
         }

@@ -141,7 +141,7 @@ fn decode_all(request: &ReplicateRequest, watermark: u64) -> Result<Vec<(u64, By
         if *position <= watermark {
             continue;
         }
-        let entry = decode_entry(bytes).map_err(corrupt)?;
+        let entry = decode_entry(bytes).map_err(|error| corrupt(error.to_string()))?;
         if entry.header.replicated {
             return Err(corrupt(
                 "it was replicated to that node, not written there".to_string(),

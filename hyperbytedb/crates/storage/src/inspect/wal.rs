@@ -64,8 +64,8 @@ impl Inspector {
             report.unflushed_entries += u64::from(sequence > report.flushed);
             let entry = match decode_entry(bytes) {
                 Ok(entry) => entry,
-                Err(message) => {
-                    report.corrupt_entries.push((sequence, message));
+                Err(error) => {
+                    report.corrupt_entries.push((sequence, error.to_string()));
                     return Ok(true);
                 }
             };

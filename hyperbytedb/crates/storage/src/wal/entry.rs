@@ -31,6 +31,7 @@
 use points::Batch;
 use points::codec::{decode_numbers, encode_numbers};
 
+use super::error::EntryDecodeError;
 use crate::clock::Version;
 
 pub const FORMAT: u8 = 2;
@@ -268,27 +269,29 @@ pub fn encode_rows(
 }
 
 /// Reads rows with their versions.
-fn decode_rows(payload: &[u8]) -> std::result::Result<(Batch, RowVersions), String> {
+fn decode_rows(payload: &[u8]) -> std::result::Result<(Batch, RowVersions), EntryDecodeError> {
     let parts = payload
         .split_first_chunk::<4>()
         .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
-    let (batch, mut rest) = parts.ok_or("row data is truncated")?;
-    let batch = Batch::decode(batch).map_err(|error| error.to_string())?;
+    let (batch, mut rest) = parts.ok_or(EntryDecodeError::TruncatedRows)?;
+    let batch = Batch::decode(batch)?;
     let [table] = batch.tables.as_slice() else {
-        return Err("rows must belong to exactly one measurement".to_string());
+        return Err(EntryDecodeError::NotOneMeasurement);
     };
     let count = table.times.len();
     let take_versions = |bytes: &mut &[u8]| {
-        let (numbers, tail) = decode_numbers(bytes, count).map_err(|error| error.to_string())?;
+        let (numbers, tail) = decode_numbers(bytes, count)?;
         *bytes = tail;
-        Ok::<Vec<Version>, String>(numbers.into_iter().map(Version).collect())
+        Ok::<Vec<Version>, EntryDecodeError>(numbers.into_iter().map(Version).collect())
     };
     let mut versions = RowVersions {
         rows: take_versions(&mut rest)?,
         values: Vec::with_capacity(table.fields.len()),
     };
     for _ in &table.fields {
-        let (flag, tail) = rest.split_first().ok_or("version data is truncated")?;
+        let (flag, tail) = rest
+            .split_first()
+            .ok_or(EntryDecodeError::TruncatedVersions)?;
         rest = tail;
         let values = (*flag != 0).then(|| take_versions(&mut rest)).transpose()?;
         versions.values.push(values);
@@ -296,7 +299,7 @@ fn decode_rows(payload: &[u8]) -> std::result::Result<(Batch, RowVersions), Stri
     if rest.is_empty() {
         Ok((batch, versions))
     } else {
-        Err("unexpected bytes after the version data".to_string())
+        Err(EntryDecodeError::TrailingBytes)
     }
 }
 
@@ -397,14 +400,13 @@ fn split_name(bytes: &[u8]) -> Option<(&str, &[u8])> {
 /// Decodes an entry.
 ///
 /// # Errors
-/// A description of the corruption.
-pub fn decode_entry(bytes: &[u8]) -> std::result::Result<WalEntry, String> {
+/// When the entry is corrupt or of an unknown format.
+pub fn decode_entry(bytes: &[u8]) -> std::result::Result<WalEntry, EntryDecodeError> {
     if let Some(format) = bytes.first().filter(|_| names_offset(bytes).is_none()) {
-        return Err(format!("unknown entry format {format}"));
+        return Err(EntryDecodeError::UnknownFormat(*format));
     }
-    let header = decode_header(bytes).ok_or("entry header is truncated or has an unknown kind")?;
-    let (database, policy, payload) =
-        split_names(bytes).ok_or("database or retention policy name is truncated or not UTF-8")?;
+    let header = decode_header(bytes).ok_or(EntryDecodeError::InvalidHeader)?;
+    let (database, policy, payload) = split_names(bytes).ok_or(EntryDecodeError::InvalidNames)?;
     let mut entry = WalEntry {
         header,
         database: database.to_string(),
@@ -421,13 +423,13 @@ pub fn decode_entry(bytes: &[u8]) -> std::result::Result<WalEntry, String> {
         (false, _) => {
             let start = header.migrated.map_or(0, |_| size_of::<Version>());
             let batch = payload.get(start..).unwrap_or_default();
-            entry.batch = Batch::decode(batch).map_err(|error| error.to_string())?;
+            entry.batch = Batch::decode(batch)?;
         }
         (true, 0) => {}
         (true, _) => {
             let (after, through) = (number_at(payload, 0), number_at(payload, 8));
             let (Some(after), Some(through)) = (after, through) else {
-                return Err("gap marker is truncated".to_string());
+                return Err(EntryDecodeError::TruncatedGap);
             };
             entry.gap = Some(WalGap { after, through });
         }
@@ -479,7 +481,10 @@ mod tests {
             assert!(decode_entry(&entry[..end]).is_err());
         }
         entry[0] = 9;
-        assert!(decode_entry(&entry).unwrap_err().contains("format 9"));
+        assert_eq!(
+            decode_entry(&entry).unwrap_err(),
+            EntryDecodeError::UnknownFormat(9)
+        );
     }
 
     #[test]

@@ -237,8 +237,10 @@ impl Wal {
         mut visit: impl FnMut(u64, WalEntry) -> Result<()>,
     ) -> Result<()> {
         self.scan(from, |sequence, bytes| {
-            let entry = decode_entry(bytes)
-                .map_err(|message| StorageError::CorruptWalEntry { sequence, message })?;
+            let entry = decode_entry(bytes).map_err(|error| StorageError::CorruptWalEntry {
+                sequence,
+                message: error.to_string(),
+            })?;
             visit(sequence, entry)?;
             Ok(true)
         })

@@ -381,7 +381,7 @@ fn prepare_again(
     dropped: &mut RejectedPoints,
 ) -> Result<Vec<PendingEntry>> {
     let mut entry = wal::decode_entry(&pending.entry)
-        .map_err(|message| StorageError::io("cannot decode", "a pending WAL entry", message))?;
+        .map_err(|error| StorageError::io("cannot decode", "a pending WAL entry", error))?;
     if entry.header.origin.wal_id != 0 {
         return Ok(vec![admit::admit_copy(state, pending.entry, entry)]);
     }
