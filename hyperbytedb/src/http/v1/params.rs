@@ -23,12 +23,13 @@ pub fn parse_bound_params(text: &str) -> Result<Params, HttpError> {
     };
     scanner.value().map_err(invalid)?;
     let json_text = &text[..text.len() - scanner.rest.len()];
-    let value: Value = match serde_json::from_str(json_text) {
-        Ok(value) => value,
-        // Numbers outside the range of floats are parsed from their text below.
-        Err(_) if !scanner.numbers.is_empty() => Value::Object(serde_json::Map::new()),
-        Err(error) => return Err(invalid(error.to_string())),
-    };
+    // Comes first, because serde_json rejects a number outside the range of floats with another message.
+    for number in &scanner.numbers {
+        check_number(number)
+            .map_err(|error| HttpError::Parameter(format!("error parsing json value: {error}")))?;
+    }
+    let value: Value =
+        serde_json::from_str(json_text).map_err(|error| invalid(error.to_string()))?;
     let kind = match &value {
         Value::Null => return Ok(Params::new()),
         Value::Object(_) => None,
@@ -41,10 +42,6 @@ pub fn parse_bound_params(text: &str) -> Result<Params, HttpError> {
         return Err(invalid(format!(
             "json: cannot unmarshal {kind} into Go value of type map[string]interface {{}}"
         )));
-    }
-    for number in &scanner.numbers {
-        check_number(number)
-            .map_err(|error| HttpError::Parameter(format!("error parsing json value: {error}")))?;
     }
     let Value::Object(object) = value else {
         return Ok(Params::new());
@@ -377,6 +374,21 @@ mod tests {
             error(r#"{"v":1.5e999}"#),
             "error parsing json value: strconv.ParseFloat: parsing \"1.5e999\": value out of range"
         );
+    }
+
+    #[test]
+    fn undecodable_value_beside_valid_number_is_rejected() {
+        for text in [
+            r#"{"a":1,"b":{"float":1e999}}"#,
+            r#"{"a":1,"b":[1e999]}"#,
+            r#"{"a":1,"b":"\ud800"}"#,
+        ] {
+            let error = parse_bound_params(text).unwrap_err().to_string();
+            assert!(
+                error.starts_with("error parsing query parameters: "),
+                "{error}"
+            );
+        }
     }
 
     #[test]
