@@ -89,6 +89,27 @@ fn alter_field_casts_old_values_with_clickhouse() {
     check("clickhouse");
 }
 
+/// As in InfluxDB, a number outside the range of the requested type wraps around.
+#[test]
+fn select_casts_between_integer_and_unsigned() {
+    let sandbox = Sandbox::new().with("write", "unsigned_integers", "true");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", "m i=5i,u=7u 1\nm i=-1i,u=18446744073709551615u 2");
+    for (statement, expected) in [
+        ("SELECT i::unsigned FROM m", json!([[1, 5], [2, u64::MAX]])),
+        ("SELECT u::integer FROM m", json!([[1, 7], [2, -1]])),
+        (
+            "SELECT max(i::unsigned), count(i::unsigned) FROM m",
+            json!([[0, u64::MAX, 2]]),
+        ),
+        ("SELECT min(u::integer) FROM m", json!([[2, -1]])),
+    ] {
+        assert_eq!(json!(client.rows("d", statement)), expected, "{statement}");
+    }
+}
+
 #[test]
 fn declared_type_is_enforced_until_field_is_dropped() {
     let sandbox = Sandbox::new();

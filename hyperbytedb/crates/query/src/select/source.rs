@@ -172,8 +172,12 @@ pub fn readable_field(
         _ if stored_type == requested_type => stored,
         DataType::Integer | DataType::Unsigned if stored_type == DataType::Float => stored,
         DataType::Float if is_numeric(stored_type) => FieldType::Float,
-        DataType::Integer if is_numeric(stored_type) => FieldType::Integer,
-        DataType::Unsigned if is_numeric(stored_type) => FieldType::Unsigned,
+        DataType::Integer if table.info.has_other_type(name, requested_type) => FieldType::Integer,
+        DataType::Unsigned if table.info.has_other_type(name, requested_type) => {
+            FieldType::Unsigned
+        }
+        // Readers convert only to floats.
+        DataType::Integer | DataType::Unsigned if is_numeric(stored_type) => stored,
         DataType::String if table.info.has_other_type(name, requested_type) => FieldType::String,
         DataType::Boolean if table.info.has_other_type(name, requested_type) => FieldType::Boolean,
         _ => return None,
@@ -292,7 +296,10 @@ fn project_columns(
         ColumnOrigin::Scanned(index) => {
             let column = block.columns.get(*index);
             column.map(|column| match (column, data_type) {
-                (Column::Float(_), Some(requested_type)) => column.cast(*requested_type),
+                (
+                    Column::Float(_) | Column::Integer(_) | Column::Unsigned(_),
+                    Some(requested_type),
+                ) => column.cast(*requested_type),
                 _ => column.clone(),
             })
         }

@@ -12,10 +12,11 @@ use crate::blocks::{Block, PeekableBlocks};
 use crate::distinct::DistinctList;
 use crate::error::QueryError;
 use crate::expression::column::{Column, ColumnBuilder};
+use crate::expression::column_type;
 use crate::expression::value::Value;
 use crate::plan::filter::{TableFilter, for_table};
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
-use crate::scan::{AggregateCall, AggregateFunction, FieldType, Scan, ScanOutput};
+use crate::scan::{AggregateCall, AggregateFunction, Scan, ScanOutput};
 use crate::select::source::{self, ScanContext, readable_field, tables_by_name};
 use crate::window::MIN_TIME;
 
@@ -39,16 +40,16 @@ pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
         | ReduceFunction::Mode => is_number(leaf),
         other => !reader_functions(other).is_empty(),
     };
-    let is_truncated = |source: &PlanSource| match (source, leaf.input.data_type) {
+    let needs_cast = |source: &PlanSource| match (source, leaf.input.data_type) {
         (PlanSource::Table(table), Some(data_type @ (DataType::Integer | DataType::Unsigned))) => {
             readable_field(table, &leaf.input.name, data_type)
-                .is_some_and(|field| field.field_type == FieldType::Float)
+                .is_some_and(|field| column_type(field.field_type) != data_type)
         }
         _ => false,
     };
     tables_only
         && is_field
-        && !select.sources.iter().any(is_truncated)
+        && !select.sources.iter().any(needs_cast)
         && is_supported
         && leaf.buckets.as_scan_window().is_some()
 }
