@@ -202,7 +202,7 @@ fn line_timestamp(line: &[u8]) -> i64 {
         sum.wrapping_mul(10).wrapping_add(i64::from(digit - b'0'))
     });
     if digits.len() < last.len() {
-        -number
+        number.wrapping_neg()
     } else {
         number
     }
@@ -427,5 +427,10 @@ mod tests {
             tracker.abort();
             assert!(!waiter.join().unwrap());
         });
+    }
+
+    #[test]
+    fn smallest_timestamp_does_not_overflow() {
+        assert_eq!(line_timestamp(b" v=1 -9223372036854775808"), i64::MIN);
     }
 }
