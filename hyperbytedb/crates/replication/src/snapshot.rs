@@ -49,13 +49,7 @@ pub async fn from_chunks(mut chunks: Streaming<SnapshotChunk>) -> Result<SchemaS
             expected_bytes = Some(header.bytes);
         }
         let bytes = (data.len() + chunk.data.len()) as u64;
-        if expected_bytes.is_none_or(|expected_bytes| bytes > expected_bytes)
-            || bytes > MAX_SNAPSHOT_BYTES
-        {
-            return Err(Status::invalid_argument(
-                "the snapshot is longer than its header says",
-            ));
-        }
+        check_length(bytes, expected_bytes)?;
         data.extend_from_slice(&chunk.data);
     }
     if expected_bytes != Some(data.len() as u64) {
@@ -63,4 +57,40 @@ pub async fn from_chunks(mut chunks: Streaming<SnapshotChunk>) -> Result<SchemaS
     }
     serde_json::from_slice(&data)
         .map_err(|error| Status::invalid_argument(format!("the snapshot is corrupt: {error}")))
+}
+
+/// Checks the number of bytes received so far against the length in the header.
+fn check_length(received_bytes: u64, expected_bytes: Option<u64>) -> Result<(), Status> {
+    let message = match expected_bytes {
+        None => "the snapshot does not begin with a header".to_string(),
+        Some(expected) if expected > MAX_SNAPSHOT_BYTES => {
+            format!(
+                "the snapshot has {expected} bytes, more than the limit of {MAX_SNAPSHOT_BYTES}"
+            )
+        }
+        Some(expected) if received_bytes > expected => {
+            "the snapshot is longer than its header says".to_string()
+        }
+        Some(_) => return Ok(()),
+    };
+    Err(Status::invalid_argument(message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn length_errors_name_their_cause() {
+        for (expected_bytes, cause) in [
+            (None, "does not begin with a header"),
+            (Some(MAX_SNAPSHOT_BYTES + 1), "more than the limit"),
+            (Some(9), "longer than its header says"),
+        ] {
+            let status = check_length(10, expected_bytes).unwrap_err();
+            assert!(status.message().contains(cause), "{status}");
+        }
+        assert!(check_length(10, Some(10)).is_ok());
+        assert!(check_length(10, Some(MAX_SNAPSHOT_BYTES)).is_ok());
+    }
 }
