@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use storage::{Engine, EngineConfig, PolicyChange, SyncPolicy, WriteOrigin, WriteRequest};
@@ -101,7 +101,12 @@ fn resource_usage_stays_flat_with_one_hour_retention() {
         command
             .args(["--exact", name, "--nocapture"])
             .env(OWN_PROCESS_ENV, "1");
-        assert!(command.status().unwrap().success());
+        let output = command.stderr(Stdio::inherit()).output().unwrap();
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        print!("{stdout}");
+        assert!(output.status.success());
+        // A name that matches no test also ends with success.
+        assert!(stdout.contains(" 1 passed;"), "no test is named {name}");
         return;
     }
     let directory = tempfile::tempdir().unwrap();
