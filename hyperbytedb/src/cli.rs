@@ -43,7 +43,7 @@ enum Command {
     /// Check, print or convert a configuration
     Config {
         #[command(subcommand)]
-        what: ConfigCommand,
+        subcommand: ConfigCommand,
     },
     Compact(CompactCommand),
     Inspect(InspectCommand),
@@ -197,7 +197,7 @@ pub fn run() -> ExitCode {
             return ExitCode::SUCCESS;
         }
         Some(Command::Config {
-            what: ConfigCommand::Convert { file, out },
+            subcommand: ConfigCommand::Convert { file, out },
         }) => return convert::run(file, out.as_deref()),
         Some(Command::Compact(compact)) => return compact::run(compact),
         Some(Command::Backup(command)) => return backup::run(command, config),
@@ -229,7 +229,7 @@ pub fn run() -> ExitCode {
         }
     };
     match arguments.command {
-        Some(Command::Config { what: subcommand }) => {
+        Some(Command::Config { subcommand }) => {
             match subcommand {
                 ConfigCommand::Check { offline } => {
                     for warning in &warnings {

@@ -47,7 +47,7 @@ const NICENESS: i32 = 10;
 #[command(args_conflicts_with_subcommands = true)]
 pub struct BackupCommand {
     #[command(subcommand)]
-    what: Option<BackupSubcommand>,
+    subcommand: Option<BackupSubcommand>,
     /// Where to store the backup: a directory or `s3://BUCKET/PREFIX`
     #[arg(long, required = true)]
     to: Option<String>,
@@ -87,7 +87,7 @@ const MANIFESTS_DIR: &str = "manifests";
 
 #[must_use]
 pub fn run(command: &BackupCommand, config: Option<&Path>) -> ExitCode {
-    report_outcome(match (&command.what, &command.to) {
+    report_outcome(match (&command.subcommand, &command.to) {
         (Some(BackupSubcommand::Verify { place: location }), _) => {
             FileStore::open(location, config).and_then(|store| verify(location, &store))
         }

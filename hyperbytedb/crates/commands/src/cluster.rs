@@ -20,7 +20,7 @@ const COMPARE_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Args)]
 pub struct ClusterCommand {
     #[command(subcommand)]
-    what: ClusterSubcommand,
+    subcommand: ClusterSubcommand,
     #[command(flatten)]
     connection: Connection,
     /// Print the node's response as JSON
@@ -68,7 +68,7 @@ pub fn run(command: &ClusterCommand) -> Result<(), ConnectionError> {
     let ClusterSubcommand::Status {
         watch: Some(seconds),
         ..
-    } = command.what
+    } = command.subcommand
     else {
         return execute(command).map(|text| print(&text));
     };
@@ -89,7 +89,7 @@ fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
         let connection = &command.connection;
         connection.request_json(Method::POST, path, Some(&body), REQUEST_TIMEOUT)
     };
-    let (response, text) = match &command.what {
+    let (response, text) = match &command.subcommand {
         ClusterSubcommand::Status {
             digests,
             wait_equal,

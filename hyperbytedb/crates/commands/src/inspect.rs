@@ -26,7 +26,7 @@ const MAX_PRINTED_SERIES: usize = 20;
 #[derive(Debug, Clone, Args)]
 pub struct InspectCommand {
     #[command(subcommand)]
-    what: InspectSubcommand,
+    subcommand: InspectSubcommand,
     /// Print JSON
     #[arg(long, global = true)]
     json: bool,
@@ -72,7 +72,7 @@ impl Drop for ScratchDir {
 /// Runs the command. Fails if anything is corrupt or missing.
 pub fn run(command: &InspectCommand, config: &Config) -> ExitCode {
     let scratch = ScratchDir::new();
-    let result = match command.what {
+    let result = match command.subcommand {
         InspectSubcommand::Bucket { read } => {
             s3_mirror::inspect_bucket(config, read).map(|report| {
                 print_report(command, &report, s3_mirror::BucketReport::to_text);
@@ -94,7 +94,7 @@ fn inspect_local(
     scratch: &Path,
 ) -> Result<bool, StorageError> {
     let open = || Inspector::open(config, scratch);
-    Ok(match &command.what {
+    Ok(match &command.subcommand {
         InspectSubcommand::Parquet { file } => {
             print_report(command, &inspect_file(file)?, format_file);
             true

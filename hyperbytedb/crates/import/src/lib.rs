@@ -88,7 +88,7 @@ pub struct ImportCommand {
     #[arg(long)]
     dry_run: bool,
     #[arg(skip)]
-    notes: DirectiveMode,
+    directives: DirectiveMode,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
@@ -138,7 +138,7 @@ impl From<WriteCommand> for ImportCommand {
             workers: 2,
             rejected: command.rejected,
             encoding: command.encoding,
-            notes: DirectiveMode::Ignore,
+            directives: DirectiveMode::Ignore,
             ..Self::with_connection(command.connection)
         }
     }
@@ -182,7 +182,7 @@ impl ImportCommand {
             resume: false,
             encoding: None,
             dry_run: false,
-            notes: DirectiveMode::Apply,
+            directives: DirectiveMode::Apply,
             connection,
             csv: CsvArguments::default(),
         }
@@ -266,7 +266,7 @@ impl ImportCommand {
                 self.csv.forces_csv() || input.has_csv_extension() && !text.has_points
             }
         };
-        if is_csv && self.notes == DirectiveMode::Ignore {
+        if is_csv && self.directives == DirectiveMode::Ignore {
             return Err(input.error("the input is CSV; use `hyperbytedb import`"));
         }
         if !is_csv && !self.csv.is_empty() {

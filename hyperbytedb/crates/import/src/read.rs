@@ -136,7 +136,7 @@ impl BatchReader<'_> {
         match record {
             Record::Point => {}
             Record::Invalid(reason) => self.shared.reject(&reason, line_number, 1, &text)?,
-            Record::Statement(statement) if self.import.notes == DirectiveMode::Ignore => {
+            Record::Statement(statement) if self.import.directives == DirectiveMode::Ignore => {
                 let reason = "this line is a statement; use `hyperbytedb import` to run it";
                 let text = format!("# {statement}\n");
                 self.shared
@@ -158,7 +158,7 @@ impl BatchReader<'_> {
             "CONTEXT-RETENTION-POLICY" => true,
             _ => return Ok(()),
         };
-        if self.import.notes == DirectiveMode::Ignore {
+        if self.import.directives == DirectiveMode::Ignore {
             if !std::mem::replace(&mut self.has_warned, true) {
                 let database = self.checkpoint.database.as_deref().unwrap_or_default();
                 warn(&format!(
@@ -236,7 +236,7 @@ impl BatchReader<'_> {
             encode_parameter(self.import.precision())
         );
         // `write` is an ordinary client. An import writes old points, which must not overwrite renamed ones.
-        if self.import.notes == DirectiveMode::Apply {
+        if self.import.directives == DirectiveMode::Apply {
             path.push_str("&forward=false");
         }
         if let Some(policy) = &self.checkpoint.policy {

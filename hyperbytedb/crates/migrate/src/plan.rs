@@ -20,7 +20,7 @@ const SAMPLE_BYTES: u64 = 256 << 20;
 #[derive(Debug, Clone, Args)]
 pub struct PlanCommand {
     #[command(flatten)]
-    pub task: MigrationArgs,
+    pub migration: MigrationArgs,
 }
 
 impl PlanCommand {
@@ -29,9 +29,11 @@ impl PlanCommand {
     /// # Errors
     /// When the source has no InfluxDB data, or a selected database is missing.
     pub fn show(&self) -> Result<(), CommandError> {
-        let source = self.task.source.open()?;
+        let source = self.migration.source.open()?;
         let schema = source.schema();
-        self.task.selection.resolve(schema, &Status::default())?;
+        self.migration
+            .selection
+            .resolve(schema, &Status::default())?;
         let shards = source.shards();
         let mut rows = vec![
             [
@@ -41,15 +43,15 @@ impl PlanCommand {
             .to_vec(),
         ];
         for database in &schema.databases {
-            if let Some(target) = self.task.selection.target_name(&database.name) {
+            if let Some(target) = self.migration.selection.target_name(&database.name) {
                 let policies = database.policies.iter();
-                let policies =
-                    policies.filter(|policy| self.task.selection.includes_policy(&policy.name));
+                let policies = policies
+                    .filter(|policy| self.migration.selection.includes_policy(&policy.name));
                 rows.extend(policies.map(|policy| policy_row(database, target, policy, &shards)));
             }
         }
         let mut text = format_table(&rows);
-        let query_count = count_continuous_queries(&schema.databases, &self.task.selection);
+        let query_count = count_continuous_queries(&schema.databases, &self.migration.selection);
         text.push_str(&format!(
             "{}; {}, to be created by `hyperbytedb migrate finish`\n",
             format_count(schema.users.len() as u64, "user"),
@@ -74,8 +76,12 @@ impl PlanCommand {
         shards: &[SourceShard],
     ) -> Result<(), CommandError> {
         let shards = shards.iter().enumerate();
-        let is_selected =
-            |shard: &SourceShard| self.task.selection.target_name(&shard.database).is_some();
+        let is_selected = |shard: &SourceShard| {
+            self.migration
+                .selection
+                .target_name(&shard.database)
+                .is_some()
+        };
         let selected: Vec<_> = shards
             .filter(|(_, shard)| is_selected(shard) && shard.bytes > 0)
             .collect();

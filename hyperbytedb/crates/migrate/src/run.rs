@@ -24,7 +24,7 @@ use super::{MigrationArgs, StateFileArgs, ranges, report, schema};
 #[derive(Debug, Clone, Args)]
 struct RunOptions {
     #[command(flatten)]
-    task: MigrationArgs,
+    migration: MigrationArgs,
     #[command(flatten)]
     file: StateFileArgs,
     /// Number of shards to read in parallel (default: the number of CPUs, or 1 for a running server)
@@ -38,7 +38,7 @@ struct RunOptions {
 #[derive(Debug, Clone, Args)]
 pub struct RunCommand {
     #[command(flatten)]
-    pass: RunOptions,
+    options: RunOptions,
     /// Run even if the source appears to be older than in the last run, appears to be a different server, or the
     /// migration is already finished. The source is treated as InfluxDB's current state
     #[arg(long)]
@@ -48,7 +48,7 @@ pub struct RunCommand {
 #[derive(Debug, Clone, Args)]
 pub struct VerifyCommand {
     #[command(flatten)]
-    pass: RunOptions,
+    options: RunOptions,
     /// Exit with status 0 if the only differences are values that clients changed or deleted on this node
     #[arg(long)]
     allow_client_changes: bool,
@@ -58,9 +58,12 @@ impl RunCommand {
     /// # Errors
     /// When a part of the source is missing afterwards.
     pub fn run(&self) -> Result<(), CommandError> {
-        let args = &self.pass.task;
-        if self.pass.dry_run {
-            return PlanCommand { task: args.clone() }.show();
+        let args = &self.options.migration;
+        if self.options.dry_run {
+            return PlanCommand {
+                migration: args.clone(),
+            }
+            .show();
         }
         let (source, node) = (args.source.open()?, args.target.connection());
         let mut api = NodeApi::new(&node)?;
@@ -76,7 +79,7 @@ impl RunCommand {
             start,
             end,
         };
-        let mut state = StateWriter::begin(&self.pass.file.state, endpoints)?;
+        let mut state = StateWriter::begin(&self.options.file.state, endpoints)?;
 
         let mut request = schema::sync_request(args, &selection, &source, &initial_status);
         request.is_forced = self.force;
@@ -95,7 +98,7 @@ impl RunCommand {
         let mut jobs = plan_jobs(&source, &selection, &api.status(None)?, &mut problems);
         jobs.iter_mut().for_each(|job| job.scope.source = Some(run));
         notes.extend(skip_dropped_policies(&mut jobs));
-        let results = self.pass.process(&source, &jobs, Some(run))?;
+        let results = self.options.process(&source, &jobs, Some(run))?;
         let is_complete = problems.is_empty();
         problems.extend(response.problems);
         let entries = report::build_entries(&jobs, &results, notes, problems.clone());
@@ -123,9 +126,12 @@ impl VerifyCommand {
     /// # Errors
     /// When a part of the source is missing or different.
     pub fn run(&self) -> Result<(), CommandError> {
-        let args = &self.pass.task;
-        if self.pass.dry_run {
-            return PlanCommand { task: args.clone() }.show();
+        let args = &self.options.migration;
+        if self.options.dry_run {
+            return PlanCommand {
+                migration: args.clone(),
+            }
+            .show();
         }
         let source = args.source.open()?;
         let status = NodeApi::new(&args.target.connection())?.status(source.as_of_ns())?;
@@ -136,7 +142,7 @@ impl VerifyCommand {
         if jobs.is_empty() && problems.is_empty() {
             return Err("the source has no database to compare".into());
         }
-        let results = self.pass.process(&source, &jobs, None)?;
+        let results = self.options.process(&source, &jobs, None)?;
         let is_missing =
             |result: &JobResult| result.findings.totals.contains_key(&ValueOutcome::Missing);
         if status.closed_ns.is_some() && results.iter().any(is_missing) {
@@ -293,7 +299,7 @@ impl RunOptions {
         let results = Mutex::new(vec![JobResult::default(); jobs.len()]);
         let run_worker = || {
             let mut worker =
-                MigrationWorker::new(source, &self.task.target.connection(), &progress, run)?;
+                MigrationWorker::new(source, &self.migration.target.connection(), &progress, run)?;
             while failure.lock().is_none() {
                 let Some((index, job)) = queue.lock().next() else {
                     break;

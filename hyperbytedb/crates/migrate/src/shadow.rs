@@ -47,7 +47,7 @@ enum ShadowSubcommand {
 #[derive(Debug, Clone, Args)]
 struct SubscribeCommand {
     #[command(flatten)]
-    task: MigrationArgs,
+    migration: MigrationArgs,
     /// URL at which InfluxDB reaches the node (default: --to)
     #[arg(long, value_parser = parse_database_url)]
     destination: Option<Url>,
@@ -64,8 +64,8 @@ impl ShadowCommand {
     pub fn run(&self) -> Result<(), CommandError> {
         let outcome = match &self.command {
             ShadowSubcommand::Subscribe(subscribe) => subscribe.run(),
-            ShadowSubcommand::Unsubscribe(task) => unsubscribe(task),
-            ShadowSubcommand::Status(task) => show_status(task),
+            ShadowSubcommand::Unsubscribe(args) => unsubscribe(args),
+            ShadowSubcommand::Status(args) => show_status(args),
         };
         // Errors quote statements, and those contain the password of the subscriptions.
         outcome.map_err(|error| match error.downcast_ref() {
@@ -84,12 +84,12 @@ fn connect(args: &MigrationArgs) -> Result<(MigrationSource, HttpSession), Comma
 
 impl SubscribeCommand {
     fn run(&self) -> Result<(), CommandError> {
-        let (source, mut influxdb) = connect(&self.task)?;
-        let node = self.task.target.connection();
+        let (source, mut influxdb) = connect(&self.migration)?;
+        let node = self.migration.target.connection();
         let mut api = NodeApi::new(&node)?;
         let status = api.status(None)?;
-        let selection = self.task.selection.resolve(source.schema(), &status)?;
-        let mut request = schema::sync_request(&self.task, &selection, &source, &status);
+        let selection = self.migration.selection.resolve(source.schema(), &status)?;
+        let mut request = schema::sync_request(&self.migration, &selection, &source, &status);
         if let Some(renamed) = request
             .databases
             .iter()
