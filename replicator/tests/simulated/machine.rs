@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use proto::config::Cluster as ClusterKeys;
+use proto::config::Cluster as ClusterConfig;
 use proto::v1::{
     Change, ChangeMembersRequest, CreateDatabase, Delete, ListedMember, ProposeRequest,
     change::Kind, change_members_request, delete,
@@ -118,7 +118,7 @@ impl Machine {
         let peers = (0..NODES).filter(|other| *other != index);
         let peers: Vec<String> = peers.map(address).collect();
         let path_in_home = |name: &str| home.join(&host).join(name).display().to_string();
-        let cluster = ClusterKeys {
+        let cluster = ClusterConfig {
             enabled: true,
             node_id: index as u32 + 1,
             cluster_addr: address(index),
@@ -131,7 +131,7 @@ impl Machine {
             heartbeat_interval_secs: 1,
             anti_entropy_interval_secs: 1,
             secret: "s3cret".into(),
-            ..ClusterKeys::default()
+            ..ClusterConfig::default()
         };
         let mut model = DatabaseModel::new(index as u32 + 1);
         let clock = Arc::new(SkewedClock::default());

@@ -4,7 +4,7 @@ use influxql::ast::{Query, Statement};
 use observability::secrets::redact_urls_in;
 
 use super::Identity;
-use super::privileges::{RequiredPrivilege, required_privileges as needs_of};
+use super::privileges::{RequiredPrivilege, required_privileges};
 
 /// A refusal, with InfluxDB's message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -62,7 +62,7 @@ pub(super) fn authorize_statement(
     statement: &Statement,
     database: &str,
 ) -> Result<(), Forbidden> {
-    for requirement in needs_of(statement, database) {
+    for requirement in required_privileges(statement, database) {
         let (is_granted, privilege) = match &requirement {
             RequiredPrivilege::Admin => (identity.is_admin(), "admin privilege".to_string()),
             RequiredPrivilege::Read(name) => (identity.can_read(name), format!("READ on {name}")),
@@ -89,7 +89,8 @@ pub(super) fn authorize_statement(
 #[must_use]
 pub fn may_see_query(identity: &Identity, query: &Query, database: &str) -> bool {
     let requirements = query.statements.iter();
-    let mut requirements = requirements.flat_map(|statement| needs_of(statement, database));
+    let mut requirements =
+        requirements.flat_map(|statement| required_privileges(statement, database));
     requirements.all(|requirement| match requirement {
         RequiredPrivilege::Admin => identity.is_admin(),
         RequiredPrivilege::Read(name)

@@ -85,9 +85,9 @@ pub fn exit_if_loaded() {
 
 /// Declares functions of the library, all of which must exist.
 macro_rules! functions {
-    ($(fn $name:ident($($argument:ident: $kind:ty),*) $(-> $result:ty)?;)*) => {
+    ($(fn $name:ident($($argument:ident: $argument_type:ty),*) $(-> $result:ty)?;)*) => {
         pub(crate) struct Functions {
-            $(pub $name: unsafe extern "C" fn($($kind),*) $(-> $result)?,)*
+            $(pub $name: unsafe extern "C" fn($($argument_type),*) $(-> $result)?,)*
         }
 
         impl Functions {

@@ -162,7 +162,7 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<bool, Stora
 
 /// Writing to a string cannot fail.
 macro_rules! line {
-    ($text:expr, $($part:tt)*) => {{ let _written = writeln!($text, $($part)*); }};
+    ($text:expr, $($argument:tt)*) => {{ let _written = writeln!($text, $($argument)*); }};
 }
 
 fn format_wal(wal: &WalReport) -> String {

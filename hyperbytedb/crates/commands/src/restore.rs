@@ -18,7 +18,7 @@ use config::Config;
 use config::MirrorSettings;
 use export_formats::{ExportRequest, write_lines};
 use hyper::{Method, StatusCode};
-use import::import_lines as bring_lines;
+use import::import_lines;
 use influxql::quote_ident;
 use mirror::{MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -413,7 +413,7 @@ fn copy_lines(
             chunks: lines,
             chunk: Bytes::new(),
         });
-        let rejected_count = bring_lines(connection, &mut { lines } as &mut dyn BufRead);
+        let rejected_count = import_lines(connection, &mut { lines } as &mut dyn BufRead);
         let omitted_count = exporter.join().map_err(|_| "reading the backup failed")??;
         Ok(rejected_count? + omitted_count)
     })

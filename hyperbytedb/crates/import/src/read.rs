@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use client::connection::{ConnectionError, HttpSession, encode_parameter};
 use client::output::{CommandError, warn};
-use client::progress::ProgressDisplay as Shown;
+use client::progress::ProgressDisplay;
 use crossbeam_channel::Sender;
 
 use super::lines::{Record, RecordSource};
@@ -40,7 +40,7 @@ struct BatchReader<'a> {
     text: Vec<u8>,
     lines: Vec<BatchLine>,
     next_batch: u64,
-    progress: Shown,
+    progress: ProgressDisplay,
     failures: ReadFailures,
     /// True if the user was told that points go to another target than the file says.
     has_warned: bool,
@@ -77,7 +77,7 @@ pub fn read_all(
         text: Vec::with_capacity(BATCH_BYTES + (BATCH_BYTES >> 4)),
         lines: Vec::new(),
         next_batch: 0,
-        progress: Shown::new(length),
+        progress: ProgressDisplay::new(length),
         failures: ReadFailures::default(),
         has_warned: false,
         started_at: Instant::now(),

@@ -40,14 +40,14 @@ pub struct Strings {
 }
 
 /// Does the same with the vector of any type, and something else with strings.
-macro_rules! each {
-    ($values:expr, $vector:ident => $do:expr, $strings:ident => $otherwise:expr) => {
+macro_rules! with_values {
+    ($values:expr, $vector:ident => $on_vector:expr, $strings:ident => $on_strings:expr) => {
         match $values {
-            Values::Float($vector) => $do,
-            Values::Integer($vector) => $do,
-            Values::Boolean($vector) => $do,
-            Values::Unsigned($vector) => $do,
-            Values::String($strings) => $otherwise,
+            Values::Float($vector) => $on_vector,
+            Values::Integer($vector) => $on_vector,
+            Values::Boolean($vector) => $on_vector,
+            Values::Unsigned($vector) => $on_vector,
+            Values::String($strings) => $on_strings,
         }
     };
 }
@@ -76,7 +76,7 @@ impl Values {
 
     /// The number of values.
     pub fn len(&self) -> usize {
-        each!(self, values => values.len(), strings => strings.len())
+        with_values!(self, values => values.len(), strings => strings.len())
     }
 
     /// Whether there is no value.
@@ -93,7 +93,7 @@ impl Values {
     }
 
     pub(crate) fn clear(&mut self) {
-        each!(self, values => values.clear(), strings => strings.clear());
+        with_values!(self, values => values.clear(), strings => strings.clear());
     }
 
     /// Appends a default value for each of `count` rows that have none.

@@ -93,7 +93,7 @@ pub use rows::convert::{coalesce, convert};
 pub use rows::{Column, ColumnId, Rows, Versions, arrow_type};
 pub use series::filter::{SeriesFilter, ValuePattern};
 pub use series::tag_index::SeriesSet;
-pub use series::{SeriesId, SeriesIndex, tag_pairs as pairs_of_key};
+pub use series::{SeriesId, SeriesIndex, tag_pairs};
 pub use state::Positions;
 pub use table::Table;
 pub use table::schema::Schema;

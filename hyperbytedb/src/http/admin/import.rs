@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http_server::layers::Authorize;
 use hyper::StatusCode;
-use import::{FileUpload, UPLOAD_OPTIONS, WriteResponse as Decision};
+use import::{FileUpload, UPLOAD_OPTIONS, WriteResponse};
 use points::line_protocol::Precision;
 use serde_json::json;
 use services::write::{BodyFormat, WriteRequest, WriteService, check_current_name};
@@ -102,18 +102,18 @@ fn check_parameter_names(parameters: &RequestParameters) -> Result<(), HttpError
     }
 }
 
-async fn store(mut service: Authorize<WriteService>, request: WriteRequest) -> Decision {
+async fn store(mut service: Authorize<WriteService>, request: WriteRequest) -> WriteResponse {
     let result = match service.ready().await {
         Ok(service) => service.call(request).await,
         Err(error) => Err(error),
     };
     match result.map_err(HttpError::from) {
-        Ok(_) => Decision {
+        Ok(_) => WriteResponse {
             status: StatusCode::NO_CONTENT.as_u16(),
             message: String::new(),
             rejected_lines: None,
         },
-        Err(error) => Decision {
+        Err(error) => WriteResponse {
             status: error.status().as_u16(),
             message: error.to_string(),
             rejected_lines: error.rejected_lines(),

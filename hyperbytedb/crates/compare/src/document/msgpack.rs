@@ -1,6 +1,6 @@
 //! MessagePack responses. Unlike JSON, they distinguish integral floats from integers.
 
-use rmpv::Value as Packed;
+use rmpv::Value as MsgpackValue;
 use rmpv::decode::read_value_with_max_depth;
 use serde_json::{Map, Number, Value};
 
@@ -18,30 +18,32 @@ pub fn read(mut body: &[u8]) -> Option<Vec<Value>> {
     Some(chunks)
 }
 
-fn to_json(value: Packed) -> Option<Value> {
+fn to_json(value: MsgpackValue) -> Option<Value> {
     Some(match value {
-        Packed::Nil => Value::Null,
-        Packed::Boolean(flag) => flag.into(),
-        Packed::Integer(number) => match number.as_i64() {
+        MsgpackValue::Nil => Value::Null,
+        MsgpackValue::Boolean(flag) => flag.into(),
+        MsgpackValue::Integer(number) => match number.as_i64() {
             Some(number) => number.into(),
             None => number.as_u64()?.into(),
         },
-        Packed::F32(number) => Number::from_f64(number.into()).map_or(Value::Null, Value::Number),
-        Packed::F64(number) => Number::from_f64(number).map_or(Value::Null, Value::Number),
-        Packed::String(text) => String::from_utf8_lossy(text.as_bytes()).into(),
-        Packed::Binary(bytes) => String::from_utf8_lossy(&bytes).into(),
-        Packed::Array(items) => {
+        MsgpackValue::F32(number) => {
+            Number::from_f64(number.into()).map_or(Value::Null, Value::Number)
+        }
+        MsgpackValue::F64(number) => Number::from_f64(number).map_or(Value::Null, Value::Number),
+        MsgpackValue::String(text) => String::from_utf8_lossy(text.as_bytes()).into(),
+        MsgpackValue::Binary(bytes) => String::from_utf8_lossy(&bytes).into(),
+        MsgpackValue::Array(items) => {
             Value::Array(items.into_iter().map(to_json).collect::<Option<_>>()?)
         }
-        Packed::Map(pairs) => {
+        MsgpackValue::Map(pairs) => {
             let mut map = Map::with_capacity(pairs.len());
             for (key, item) in pairs {
                 map.insert(key.as_str()?.to_string(), to_json(item)?);
             }
             Value::Object(map)
         }
-        Packed::Ext(TIME_EXTENSION, bytes) => parse_time(&bytes)?.into(),
-        Packed::Ext(kind, bytes) => format!("type {kind}: {bytes:?}").into(),
+        MsgpackValue::Ext(TIME_EXTENSION, bytes) => parse_time(&bytes)?.into(),
+        MsgpackValue::Ext(kind, bytes) => format!("type {kind}: {bytes:?}").into(),
     })
 }
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::io;
 use std::os::unix::fs::FileTypeExt;
-use std::os::unix::net::UnixStream as Probe;
+use std::os::unix::net::UnixStream as StdUnixStream;
 use std::path::{Path, PathBuf};
 
 use tokio::net::{UnixListener, UnixStream};
@@ -26,7 +26,7 @@ impl UnixSocket {
         }
         match fs::symlink_metadata(&path) {
             Ok(metadata) if metadata.file_type().is_socket() => {
-                if Probe::connect(&path).is_ok() {
+                if StdUnixStream::connect(&path).is_ok() {
                     return Err(io::ErrorKind::AddrInUse.into());
                 }
                 fs::remove_file(&path)?;

@@ -15,7 +15,7 @@ use super::value::Value;
 /// The numbers of one side: one per row, or one for all rows.
 enum Numbers<T: ArrowPrimitiveType> {
     Array(PrimitiveArray<T>),
-    One(T::Native),
+    Scalar(T::Native),
 }
 
 impl<T: ArrowPrimitiveType> Numbers<T> {
@@ -23,14 +23,14 @@ impl<T: ArrowPrimitiveType> Numbers<T> {
     fn value(&self, row: usize) -> T::Native {
         match self {
             Numbers::Array(array) => array.value(row),
-            Numbers::One(value) => *value,
+            Numbers::Scalar(value) => *value,
         }
     }
 
     fn nulls(&self) -> Option<&NullBuffer> {
         match self {
             Numbers::Array(array) => array.nulls(),
-            Numbers::One(_) => None,
+            Numbers::Scalar(_) => None,
         }
     }
 }
@@ -131,8 +131,8 @@ macro_rules! numbers {
                     other => Numbers::Array(<$array>::new_null(other.len())),
                 },
                 Operand::Scalar(value) => match value.cast($cast) {
-                    Value::$value(v) => Numbers::One(v),
-                    _ => Numbers::One(Default::default()),
+                    Value::$value(v) => Numbers::Scalar(v),
+                    _ => Numbers::Scalar(Default::default()),
                 },
             }
         }
@@ -189,7 +189,7 @@ fn compare<T: ArrowPrimitiveType>(
 ) -> Column {
     // Most comparisons are between a column and a constant. A loop for that case alone is several times as fast.
     let values = match (l, r) {
-        (Numbers::Array(column), Numbers::One(number)) if column.len() == len => {
+        (Numbers::Array(column), Numbers::Scalar(number)) if column.len() == len => {
             let number = *number;
             let words = storage::simd::mask(column.values(), move |value| f(value, number));
             BooleanBuffer::new(words.into(), 0, len)

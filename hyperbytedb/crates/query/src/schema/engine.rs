@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use points::FieldType;
-use storage::{Engine, SeriesFilter, SeriesId, SeriesSet, Table, pairs_of_key};
+use storage::{Engine, SeriesFilter, SeriesId, SeriesSet, Table, tag_pairs};
 
 use crate::error::QueryError;
 use crate::scan::{TableName, TimeBounds};
@@ -203,7 +203,7 @@ impl SchemaView for EngineSchema {
             });
         }
         for key in keys.into_iter().take(limit) {
-            if !visit(&pairs_of_key(&key).collect::<Vec<_>>()) {
+            if !visit(&tag_pairs(&key).collect::<Vec<_>>()) {
                 break;
             }
         }
@@ -410,7 +410,7 @@ impl TableSeries {
             });
             let mut start = 0;
             for end in ends {
-                let tags: Vec<Tag<'_>> = pairs_of_key(&keys[start..end]).collect();
+                let tags: Vec<Tag<'_>> = tag_pairs(&keys[start..end]).collect();
                 if !visit(&tags) {
                     return;
                 }

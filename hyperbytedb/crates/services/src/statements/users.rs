@@ -1,6 +1,6 @@
 //! The statements about users and their privileges.
 
-use influxql::ast::{CreateUser, Grant, Privilege as Granted};
+use influxql::ast::{CreateUser, Grant, Privilege as AstPrivilege};
 use influxql::quote_ident;
 use query::error::QueryError;
 use query::expression::value::Value;
@@ -150,11 +150,11 @@ pub fn show_grants(user: &str, engine: &Engine) -> Result<Vec<SeriesChunk>, Quer
     Ok(vec![rows.finish()])
 }
 
-fn to_storage_privilege(privilege: Granted) -> Privilege {
+fn to_storage_privilege(privilege: AstPrivilege) -> Privilege {
     match privilege {
-        Granted::Read => Privilege::Read,
-        Granted::Write => Privilege::Write,
-        Granted::All => Privilege::All,
+        AstPrivilege::Read => Privilege::Read,
+        AstPrivilege::Write => Privilege::Write,
+        AstPrivilege::All => Privilege::All,
     }
 }
 

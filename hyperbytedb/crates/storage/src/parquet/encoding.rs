@@ -154,10 +154,10 @@ fn measure_arrow(
 mod tests {
     use super::*;
     use arrow_array::{Float64Array, Int64Array};
-    use parquet::basic::Type as Physical;
+    use parquet::basic::Type as PhysicalType;
     use parquet::schema::types::{ColumnDescriptor, ColumnPath, Type};
 
-    fn chosen_encoding(values: impl Array + 'static, physical: Physical) -> ColumnEncoding {
+    fn chosen_encoding(values: impl Array + 'static, physical: PhysicalType) -> ColumnEncoding {
         let parquet_type = Type::primitive_type_builder("v", physical).build().unwrap();
         let path = ColumnPath::from("v");
         let column = Arc::new(ColumnDescriptor::new(Arc::new(parquet_type), 1, 0, path));
@@ -181,7 +181,7 @@ mod tests {
         }));
         let aligned = NumberEncoding::Delta(BitWidths::Aligned);
         assert_eq!(
-            chosen_encoding(walk, Physical::INT64),
+            chosen_encoding(walk, PhysicalType::INT64),
             ColumnEncoding::Numbers(aligned)
         );
     }
@@ -196,11 +196,11 @@ mod tests {
         };
         let floats = (0..24_000).map(|n| f64::from(pseudo_random(n) % 37) / 3.0);
         let float_encoding =
-            chosen_encoding(Float64Array::from_iter_values(floats), Physical::DOUBLE);
+            chosen_encoding(Float64Array::from_iter_values(floats), PhysicalType::DOUBLE);
         assert!(is_dictionary(float_encoding), "{float_encoding:?}");
         let integers = (0..24_000).map(|n| i64::from(pseudo_random(n) % 5) * 1_000_000_007);
         let integer_encoding =
-            chosen_encoding(Int64Array::from_iter_values(integers), Physical::INT64);
+            chosen_encoding(Int64Array::from_iter_values(integers), PhysicalType::INT64);
         assert!(is_dictionary(integer_encoding), "{integer_encoding:?}");
     }
 
@@ -208,7 +208,7 @@ mod tests {
     fn two_decimal_noise_uses_digit_codes() {
         let noise = (0..24_000).map(|n| f64::from(pseudo_random(n) % 10_001) / 100.0);
         assert_eq!(
-            chosen_encoding(Float64Array::from_iter_values(noise), Physical::DOUBLE),
+            chosen_encoding(Float64Array::from_iter_values(noise), PhysicalType::DOUBLE),
             ColumnEncoding::Numbers(NumberEncoding::Digits)
         );
     }
@@ -216,7 +216,8 @@ mod tests {
     #[test]
     fn full_precision_floats_use_plain_encoding() {
         let floats = (0..24_000).map(|n| f64::from(pseudo_random(n)).sqrt());
-        let encoding = chosen_encoding(Float64Array::from_iter_values(floats), Physical::DOUBLE);
+        let encoding =
+            chosen_encoding(Float64Array::from_iter_values(floats), PhysicalType::DOUBLE);
         assert!(matches!(encoding, ColumnEncoding::Plain(_)), "{encoding:?}");
     }
 }

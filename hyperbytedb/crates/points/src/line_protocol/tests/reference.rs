@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use influxdb_line_protocol::{FieldValue as Reference, parse_lines};
+use influxdb_line_protocol::{FieldValue as ReferenceValue, parse_lines};
 use proptest::prelude::*;
 
 use super::round_trip::{field_value, print};
@@ -47,12 +47,12 @@ fn parse_with_reference(body: &str) -> Vec<Point> {
             .flatten()
             .map(|(key, value)| (key.to_string(), value.to_string()))
             .collect();
-        let value = |value: &Reference<'_>| match value {
-            Reference::F64(value) => Value::Float(*value),
-            Reference::I64(value) => Value::Integer(*value),
-            Reference::U64(value) => Value::Unsigned(*value),
-            Reference::Boolean(value) => Value::Boolean(*value),
-            Reference::String(value) => Value::String(value.to_string()),
+        let value = |value: &ReferenceValue<'_>| match value {
+            ReferenceValue::F64(value) => Value::Float(*value),
+            ReferenceValue::I64(value) => Value::Integer(*value),
+            ReferenceValue::U64(value) => Value::Unsigned(*value),
+            ReferenceValue::Boolean(value) => Value::Boolean(*value),
+            ReferenceValue::String(value) => Value::String(value.to_string()),
         };
         let fields = line.field_set.iter();
         Point {

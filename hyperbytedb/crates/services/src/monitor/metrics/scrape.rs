@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use chdb::Pool;
-use metrics::{counter, gauge as level};
+use metrics::{counter, gauge};
 use metrics_exporter_prometheus::PrometheusHandle;
 use storage::{ContentStats, Engine, EngineStatus};
 
@@ -136,14 +136,14 @@ fn update_process_metrics(sources: &MetricSources) {
         ("version", env!("CARGO_PKG_VERSION").to_string()),
         ("node_id", sources.node_id.to_string()),
     ];
-    level!(names::INFO, &labels).set(1.0);
+    gauge!(names::INFO, &labels).set(1.0);
     set_gauge(names::UPTIME, sources.diagnostics.uptime_seconds());
     set_gauge(names::RESIDENT, resident_bytes());
     for (disk, directory) in &sources.disks {
         // If a directory is gone, its last value stays. Failing writes reveal the problem.
         if let Ok(stats) = rustix::fs::statvfs(directory) {
             let free = stats.f_bavail.saturating_mul(stats.f_frsize);
-            level!(names::DISK_FREE, "disk" => *disk).set(free as f64);
+            gauge!(names::DISK_FREE, "disk" => *disk).set(free as f64);
         }
     }
     set_gauge(names::DISK_FREE_MIN, sources.disk_free_bytes_min);
@@ -175,7 +175,7 @@ fn update_counters(stats: &Statistics) {
     let runs = stats.continuous_succeeded.get() + stats.continuous_failed.get();
     counter!(names::CQ_RUNS).absolute(runs);
     set_gauge(names::CQ_RUNNING, stats.continuous_running.get());
-    level!(names::CQ_LAG).set(stats.continuous_lag_ns.get() as f64 / 1e9);
+    gauge!(names::CQ_LAG).set(stats.continuous_lag_ns.get() as f64 / 1e9);
     set_gauge(names::UDP_WAITING, stats.udp.batches_waiting.get());
 }
 
@@ -250,5 +250,5 @@ fn update_query_metrics(sources: &MetricSources) {
 }
 
 fn set_gauge(name: &'static str, value: u64) {
-    level!(name).set(value as f64);
+    gauge!(name).set(value as f64);
 }
