@@ -4,12 +4,12 @@
 // A failed `unwrap` simply fails the test.
 #![allow(clippy::unwrap_used)]
 
-mod arrows;
+mod layer_rules;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use arrows::LayerRules;
+use layer_rules::LayerRules;
 
 /// From bottom to top: an entry may use those in earlier rows.
 type Levels = &'static [&'static [&'static str]];

@@ -4,12 +4,12 @@
 // In a test, a panic is a failure.
 #![allow(clippy::unwrap_used)]
 
-#[path = "../../hyperbytedb/tests/arrows/mod.rs"]
-mod arrows;
+#[path = "../../hyperbytedb/tests/layer_rules/mod.rs"]
+mod layer_rules;
 
 use std::path::Path;
 
-use arrows::LayerRules;
+use layer_rules::LayerRules;
 
 /// From the bottom up: a folder may use only the folders of earlier rows.
 const LEVELS: &[&[&str]] = &[

@@ -4,13 +4,13 @@
 // Tests may panic.
 #![allow(clippy::unwrap_used)]
 
-#[path = "../../../tests/arrows/mod.rs"]
-mod arrows;
+#[path = "../../../tests/layer_rules/mod.rs"]
+mod layer_rules;
 
 use std::fs;
 use std::path::Path;
 
-use arrows::LayerRules;
+use layer_rules::LayerRules;
 
 /// From the lowest level up. A module may use only those in earlier rows.
 const LEVELS: &[&[&str]] = &[
@@ -31,13 +31,13 @@ const LEVELS: &[&[&str]] = &[
 
 #[test]
 fn modules_depend_only_on_lower_levels() {
-    let arrows = LayerRules {
+    let rules = LayerRules {
         levels: LEVELS,
         exceptions: &[],
         top: &["lib"],
         tests: &["tests"],
     };
-    let violations = arrows.violations(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
+    let violations = rules.violations(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
     assert!(violations.is_empty(), "{violations:#?}");
 }
 

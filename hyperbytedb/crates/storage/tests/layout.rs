@@ -4,12 +4,12 @@
 // A test that cannot continue has failed.
 #![allow(clippy::unwrap_used)]
 
-#[path = "../../../tests/arrows/mod.rs"]
-mod arrows;
+#[path = "../../../tests/layer_rules/mod.rs"]
+mod layer_rules;
 
 use std::path::Path;
 
-use arrows::LayerRules;
+use layer_rules::LayerRules;
 
 /// From the lowest level up: a folder may use those of earlier rows.
 const LEVELS: &[&[&str]] = &[
@@ -58,12 +58,12 @@ const EXCEPTIONS: &[(&str, &str)] = &[
 
 #[test]
 fn modules_depend_only_on_lower_layers() {
-    let arrows = LayerRules {
+    let rules = LayerRules {
         levels: LEVELS,
         exceptions: EXCEPTIONS,
         top: &["lib"],
         tests: &["tests"],
     };
-    let violations = arrows.violations(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
+    let violations = rules.violations(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
     assert!(violations.is_empty(), "{violations:#?}");
 }
