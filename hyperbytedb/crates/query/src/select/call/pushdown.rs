@@ -109,7 +109,7 @@ fn reader_functions(function: &ReduceFunction) -> Vec<AggregateFunction> {
             by_columns: Some(_),
             bottom,
             ..
-        } => vec![if bottom {
+        } => vec![if *bottom {
             AggregateFunction::Min
         } else {
             AggregateFunction::Max
