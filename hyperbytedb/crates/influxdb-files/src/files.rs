@@ -47,7 +47,7 @@ impl ShardFiles {
     ) -> Self {
         let mut base_fingerprint = wal.fingerprint;
         for corruption in &corruptions {
-            base_fingerprint.add(corruption.to_string().as_bytes());
+            base_fingerprint.add_corruption(corruption);
         }
         let mut files = Self {
             base_fingerprint,

@@ -38,6 +38,7 @@ pub struct LossTotal {
 impl LossSummary {
     /// Returns true if InfluxDB would still show something that the node lacks.
     pub fn is_serious(&self) -> bool {
+        // Nodes store these texts with verified ranges. A reworded one would make such a range count as incomplete.
         let harmless = [EXPIRED, EXPIRED_BY_CLIENT, NOT_UTF8];
         self.0.keys().any(|reason| !harmless.contains(&&**reason))
     }

@@ -174,6 +174,16 @@ fn fingerprint_changes_when_points_change() {
 }
 
 #[test]
+fn fingerprint_of_corrupt_shard_is_independent_of_path() {
+    let directories = [server(&[1]), server(&[1])];
+    let [first, second] = directories.each_ref().map(|directory| {
+        directory.write(&format!("{TSM}.bad"), "");
+        directory.open().shards[0].read().unwrap().fingerprint()
+    });
+    assert_eq!(first, second);
+}
+
+#[test]
 fn large_file_fingerprint_includes_mtime() {
     let times: Vec<i64> = (DAY..DAY + 200_000).collect();
     let noise = |time: &i64| time.wrapping_pow(5);
