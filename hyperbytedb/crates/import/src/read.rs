@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use client::connection::{ConnectionError, HttpSession, encode_parameter};
 use client::output::{CommandError, warn};
-use client::progress::ProgressDisplay as Shown;
+use client::progress::ProgressDisplay;
 use crossbeam_channel::Sender;
 
 use super::lines::{Record, RecordSource};
@@ -40,7 +40,7 @@ struct BatchReader<'a> {
     text: Vec<u8>,
     lines: Vec<BatchLine>,
     next_batch: u64,
-    progress: Shown,
+    progress: ProgressDisplay,
     failures: ReadFailures,
     /// True if the user was told that points go to another target than the file says.
     has_warned: bool,
@@ -77,7 +77,7 @@ pub fn read_all(
         text: Vec::with_capacity(BATCH_BYTES + (BATCH_BYTES >> 4)),
         lines: Vec::new(),
         next_batch: 0,
-        progress: Shown::new(length),
+        progress: ProgressDisplay::new(length),
         failures: ReadFailures::default(),
         has_warned: false,
         started_at: Instant::now(),
@@ -136,7 +136,7 @@ impl BatchReader<'_> {
         match record {
             Record::Point => {}
             Record::Invalid(reason) => self.shared.reject(&reason, line_number, 1, &text)?,
-            Record::Statement(statement) if self.import.notes == DirectiveMode::Ignore => {
+            Record::Statement(statement) if self.import.directives == DirectiveMode::Ignore => {
                 let reason = "this line is a statement; use `hyperbytedb import` to run it";
                 let text = format!("# {statement}\n");
                 self.shared
@@ -158,7 +158,7 @@ impl BatchReader<'_> {
             "CONTEXT-RETENTION-POLICY" => true,
             _ => return Ok(()),
         };
-        if self.import.notes == DirectiveMode::Ignore {
+        if self.import.directives == DirectiveMode::Ignore {
             if !std::mem::replace(&mut self.has_warned, true) {
                 let database = self.checkpoint.database.as_deref().unwrap_or_default();
                 warn(&format!(
@@ -236,7 +236,7 @@ impl BatchReader<'_> {
             encode_parameter(self.import.precision())
         );
         // `write` is an ordinary client. An import writes old points, which must not overwrite renamed ones.
-        if self.import.notes == DirectiveMode::Apply {
+        if self.import.directives == DirectiveMode::Apply {
             path.push_str("&forward=false");
         }
         if let Some(policy) = &self.checkpoint.policy {
