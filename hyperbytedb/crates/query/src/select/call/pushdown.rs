@@ -108,7 +108,7 @@ fn reader_functions(function: &ReduceFunction) -> Vec<AggregateFunction> {
             by_columns: Some(_),
             bottom,
             ..
-        } => vec![if bottom {
+        } => vec![if *bottom {
             AggregateFunction::Min
         } else {
             AggregateFunction::Max
