@@ -24,7 +24,7 @@ use mirror::{MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, verify_copy};
 use storage::{
-    DeclaredType, DirectoryLock, Engine, EngineConfig, LOCK_FILE, Privilege, StorageError,
+    DeclaredType, DirectoryLock, Engine, EngineConfig, LOCK_FILE, Privilege, StorageError, TimeSpan,
 };
 use tempfile::TempDir;
 
@@ -402,7 +402,7 @@ fn copy_lines(
         database: database.to_string(),
         policy: None,
         measurement: None,
-        time: (i64::MIN, i64::MAX),
+        time: TimeSpan::ALL,
         lines_only: false,
     };
     let (sender, lines) = sync_channel(QUEUE_CAPACITY);

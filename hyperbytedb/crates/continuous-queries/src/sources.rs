@@ -8,7 +8,7 @@ use std::sync::Arc;
 use influxql::ast::{Measurement, MeasurementName};
 use points::FieldType;
 use query::expression::compile_regex;
-use storage::{Engine, Policy, Schema, Table, shard_group};
+use storage::{Engine, Policy, Schema, Table, TimeSpan, shard_group};
 
 use super::definition::QueryDefinition;
 use super::schedule::Schedule;
@@ -106,7 +106,7 @@ impl SourceTables {
             let group_ends = self
                 .0
                 .iter()
-                .map(|(_, duration)| shard_group(start, *duration).1);
+                .map(|(_, duration)| shard_group(start, *duration).last);
             let next_group = group_ends.min().unwrap_or(i64::MAX).saturating_add(1);
             let end = schedule
                 .interval_start(next_group)
@@ -132,9 +132,9 @@ impl SourceTables {
     fn field_types(&self, times: Range<i64>) -> FieldTypes {
         let mut types = FieldTypes::new();
         for (index, (table, duration)) in self.0.iter().enumerate() {
-            let from = shard_group(times.start, *duration).0;
-            let to = shard_group(times.end - 1, *duration).1;
-            for (name, field_type) in table.fields_in((from, to)) {
+            let from = shard_group(times.start, *duration).first;
+            let to = shard_group(times.end - 1, *duration).last;
+            for (name, field_type) in table.fields_in(TimeSpan::new(from, to)) {
                 let common = types.entry((None, name.clone())).or_insert(field_type);
                 *common = field_type.min(*common);
                 types.insert((Some(index), name), field_type);

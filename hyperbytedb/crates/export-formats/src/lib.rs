@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use influxql::quote_ident;
 use points::Table;
-use storage::{Database, Engine, Policy, StorageError, TableName};
+use storage::{Database, Engine, Policy, StorageError, TableName, TimeSpan};
 
 pub use columns::{
     COLUMNS_METADATA_KEY, ColumnSource, ColumnType, ExportColumn, FileContext, PARTITION_KEYS,
@@ -37,7 +37,7 @@ pub struct ExportRequest {
     pub policy: Option<String>,
     pub measurement: Option<String>,
     /// The time range in nanoseconds since 1970, both ends inclusive.
-    pub time: (i64, i64),
+    pub time: TimeSpan,
     /// Omits the statements that create the database.
     pub lines_only: bool,
 }

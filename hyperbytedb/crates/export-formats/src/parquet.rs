@@ -14,7 +14,7 @@ use parquet::arrow::ArrowWriter;
 use parquet::basic::{Compression, ZstdLevel};
 use parquet::file::properties::WriterProperties;
 use points::{FieldColumn, FieldType, Strings, Table, Values};
-use storage::{Engine, StorageError, TableName, arrow_type, coalesce, convert};
+use storage::{Engine, StorageError, TableName, TimeSpan, arrow_type, coalesce, convert};
 
 use super::columns::{ExportColumn, FileContext, arrow_schema, name_columns};
 
@@ -42,7 +42,7 @@ struct FileColumns {
 pub fn write_parquet(
     engine: &Engine,
     name: &TableName,
-    time: (i64, i64),
+    time: TimeSpan,
     unit: TimeUnit,
     context: FileContext,
     send: &mut dyn FnMut(Bytes) -> bool,

@@ -3,12 +3,14 @@
 //! The ranges of a completely known policy cover all time, not only that of its shards. Points that were copied into a
 //! shard which InfluxDB has dropped since are thus removed with the next range.
 
+use storage::TimeSpan;
+
 use super::source::SourceShard;
 
 #[derive(Debug, Clone)]
 pub struct ShardRange {
     /// Nanoseconds since 1970, both ends included.
-    pub time: (i64, i64),
+    pub time: TimeSpan,
     /// Usually one. Shards overlap after a change of the shard duration.
     pub shards: Vec<SourceShard>,
 }
@@ -17,16 +19,16 @@ pub struct ShardRange {
 pub fn split_into_ranges(
     mut shards: Vec<SourceShard>,
     is_complete: bool,
-    selected: (i64, i64),
+    selected: TimeSpan,
 ) -> Vec<ShardRange> {
     shards.sort_by_key(|shard| (shard.start, shard.id));
     let mut ranges: Vec<ShardRange> = Vec::new();
     for shard in shards {
-        let time = (shard.start, shard.end.saturating_sub(1));
+        let time = TimeSpan::new(shard.start, shard.end.saturating_sub(1));
         match ranges.last_mut() {
-            Some(last) if time.0 <= last.time.1 => {
-                last.time.1 = last.time.1.max(time.1);
-                last.shards.push(shard);
+            Some(previous) if time.first <= previous.time.last => {
+                previous.time.last = previous.time.last.max(time.last);
+                previous.shards.push(shard);
             }
             _ => ranges.push(ShardRange {
                 time,
@@ -37,22 +39,22 @@ pub fn split_into_ranges(
     if is_complete {
         let mut start = i64::MIN;
         for range in &mut ranges {
-            range.time.0 = std::mem::replace(&mut start, range.time.1.saturating_add(1));
+            range.time.first = std::mem::replace(&mut start, range.time.last.saturating_add(1));
         }
         match ranges.last_mut() {
-            Some(last) => last.time.1 = i64::MAX,
+            Some(range) => range.time.last = i64::MAX,
             None => ranges.push(ShardRange {
-                time: (i64::MIN, i64::MAX),
+                time: TimeSpan::ALL,
                 shards: Vec::new(),
             }),
         }
     }
     ranges.retain_mut(|range| {
-        range.time = (range.time.0.max(selected.0), range.time.1.min(selected.1));
+        range.time = range.time.intersect(selected);
         range
             .shards
-            .retain(|shard| shard.start <= selected.1 && shard.end > selected.0);
-        range.time.0 <= range.time.1
+            .retain(|shard| shard.start <= selected.last && shard.end > selected.first);
+        !range.time.is_empty()
     });
     ranges
 }
@@ -71,8 +73,8 @@ mod tests {
             end,
             bytes: 0,
         });
-        let ranges = split_into_ranges(shards.collect(), is_complete, selected);
-        ranges.iter().map(|range| range.time).collect()
+        let ranges = split_into_ranges(shards.collect(), is_complete, selected.into());
+        ranges.iter().map(|range| range.time.into()).collect()
     }
 
     #[test]

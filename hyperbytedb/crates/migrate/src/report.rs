@@ -44,8 +44,8 @@ pub fn build_entries(
             bytes: job.bytes(),
             copied_at_ns: now_ns(),
             seconds: result.seconds,
-            first: job.scope.time.0,
-            last: job.scope.time.1,
+            first: job.scope.time.first,
+            last: job.scope.time.last,
             digest: result.digest,
             losses: result.losses.clone(),
         }));

@@ -9,8 +9,8 @@ use client::output::CommandError;
 use client::progress::ProgressDisplay;
 use migration_protocol::{CompleteRequest, DatabaseStatus, Status, SyncResponse};
 use parking_lot::Mutex;
-use storage::Version;
 use storage::migration::{ValueOutcome, VerifyScope};
+use storage::{TimeSpan, Version};
 
 use super::node_api::NodeApi;
 use super::plan::PlanCommand;
@@ -69,6 +69,7 @@ impl RunCommand {
         check_time_range(&source, &selection)?;
         let (start, end) = Some(selection.time_range())
             .filter(|_| selection.has_time_range())
+            .map(|time| (time.first, time.last))
             .unzip();
         let endpoints = Endpoints {
             from: args.source.name(),
@@ -178,7 +179,7 @@ fn check_time_range(
     source: &MigrationSource,
     selection: &MigrationSelection,
 ) -> Result<(), CommandError> {
-    let (first, last) = selection.time_range();
+    let TimeSpan { first, last } = selection.time_range();
     let is_selected = |shard: &SourceShard| {
         selection.target_name(&shard.database).is_some()
             && selection.includes_policy(&shard.policy)
@@ -271,7 +272,7 @@ fn plan_jobs(
                 }),
         );
     }
-    jobs.sort_by_key(|job| std::cmp::Reverse(job.range.time.1));
+    jobs.sort_by_key(|job| std::cmp::Reverse(job.range.time.last));
     jobs
 }
 

@@ -8,6 +8,7 @@ use client::output::CommandError;
 use influxdb_files::Schema;
 use influxql::{TIME_MAX, TIME_MIN};
 use migration_protocol::Status;
+use storage::TimeSpan;
 
 use super::PROBE_DATABASE;
 
@@ -114,7 +115,7 @@ impl MigrationSelection {
             )
             .into());
         }
-        if self.time_range().0 > self.time_range().1 {
+        if self.time_range().is_empty() {
             return Err("--start is after --end".into());
         }
         Ok(selection)
@@ -142,7 +143,7 @@ impl MigrationSelection {
     }
 
     /// The first and the last time, in nanoseconds since 1970.
-    pub fn time_range(&self) -> (i64, i64) {
+    pub fn time_range(&self) -> TimeSpan {
         let nanoseconds = |time: Option<DateTime<Utc>>, default: i64| {
             time.map_or(default, |time| {
                 let clamped = if time.timestamp() < 0 {
@@ -153,7 +154,7 @@ impl MigrationSelection {
                 time.timestamp_nanos_opt().unwrap_or(clamped)
             })
         };
-        (
+        TimeSpan::new(
             nanoseconds(self.start, TIME_MIN),
             nanoseconds(self.end, TIME_MAX),
         )

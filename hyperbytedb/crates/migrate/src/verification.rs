@@ -11,6 +11,7 @@ use migration_protocol::{Digest, MeasurementDigests, SurplusRequest};
 use points::Table;
 use points::digest::visit_digests;
 use serde::{Deserialize, Serialize};
+use storage::TimeSpan;
 use storage::migration::{BatchComparison, FieldFinding, ValueOutcome, VerifyScope};
 
 use super::node_api::NodeApi;
@@ -27,8 +28,8 @@ const MAX_MATCHED_FIELDS: usize = 200_000;
 pub struct SourceDigests(BTreeMap<String, Digest>);
 
 impl SourceDigests {
-    pub fn add(&mut self, table: &Table, time: (i64, i64)) {
-        let Some(table) = rows_between(table, time.0, time.1) else {
+    pub fn add(&mut self, table: &Table, time: TimeSpan) {
+        let Some(table) = rows_between(table, time.first, time.last) else {
             return;
         };
         let total = self.0.entry(table.measurement.clone()).or_default();
@@ -196,7 +197,7 @@ fn compare_values(
     );
     let produce = |sink: TableSink<'_>| {
         reread_source(
-            &mut |table| match rows_between(table, scope.time.0, scope.time.1) {
+            &mut |table| match rows_between(table, scope.time.first, scope.time.last) {
                 Some(rows) if names.binary_search(&table.measurement.as_str()).is_ok() => {
                     sink(&rows)
                 }

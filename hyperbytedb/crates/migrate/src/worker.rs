@@ -8,8 +8,8 @@ use client::progress::ProgressDisplay;
 use migration_protocol::{Digest, PolicyStatus, RecordRequest};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use storage::Version;
 use storage::migration::{ValueOutcome, VerifiedRange, VerifyScope};
+use storage::{TimeSpan, Version};
 
 use super::losses::{EXPIRED_BY_CLIENT, EXPIRED_ON_NODE, LossSummary};
 use super::node_api::NodeApi;
@@ -71,8 +71,8 @@ impl MigrationJob {
                 has_client_duration: false,
             },
         };
-        let (retained_since, (first, last)) =
-            (retention_cutoff(policy.duration_ns), self.scope.time);
+        let retained_since = retention_cutoff(policy.duration_ns);
+        let TimeSpan { first, last } = self.scope.time;
         let is_shorter =
             policy.duration_ns < self.source_duration_ns || self.source_duration_ns == 0;
         CopyWindow {
@@ -203,7 +203,7 @@ impl<'a> MigrationWorker<'a> {
     ) -> Result<JobResult, CommandError> {
         let (window, progress) = (job.window(), self.progress);
         let compared_scope = VerifyScope {
-            time: (window.compared_since, window.last),
+            time: TimeSpan::new(window.compared_since, window.last),
             ..job.scope.clone()
         };
         let mut digests = SourceDigests::default();
@@ -243,7 +243,7 @@ impl<'a> MigrationWorker<'a> {
                 let name = format!("all of {}.{}", job.scope.database, job.scope.policy);
                 findings.add(&name, outcome, digests.total().values);
             }
-            JobTarget::Policy(_) if compared_scope.time.0 > compared_scope.time.1 => {}
+            JobTarget::Policy(_) if compared_scope.time.is_empty() => {}
             JobTarget::Policy(_) => {
                 let source = self.source;
                 findings = verify(&mut self.api, &compared_scope, &digests, |sink| {

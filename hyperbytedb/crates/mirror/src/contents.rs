@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use storage::backup::{Manifest, ManifestTable};
-use storage::{FileEntry, TableName};
+use storage::{FileEntry, TableName, TimeSpan};
 
 /// The data files in a bucket, by path.
 #[derive(Debug, Default)]
@@ -14,7 +14,7 @@ pub struct BucketContents {
     /// Files whose upload started but was not confirmed, so they may exist.
     unconfirmed: HashSet<String>,
     /// The time ranges covered by the files of each measurement, in nanoseconds, both ends inclusive.
-    time_ranges: HashMap<TableName, Vec<(i64, i64)>>,
+    time_ranges: HashMap<TableName, Vec<TimeSpan>>,
     /// Files that are no longer needed, and since when.
     obsolete: Vec<(Instant, String)>,
 }
@@ -77,8 +77,7 @@ impl BucketContents {
                 .get(&table.name)
                 .map_or(&[][..], Vec::as_slice);
             table.files.retain(|file| {
-                let overlaps =
-                    |(from, to): &(i64, i64)| *from <= file.max_time && *to >= file.min_time;
+                let overlaps = |time: &TimeSpan| time.overlaps(file.time_span());
                 file.max_time < before || time_ranges.iter().any(overlaps)
             });
         }
@@ -145,10 +144,10 @@ impl BucketContents {
     }
 }
 
-fn table_time_ranges(manifest: &Manifest) -> HashMap<TableName, Vec<(i64, i64)>> {
+fn table_time_ranges(manifest: &Manifest) -> HashMap<TableName, Vec<TimeSpan>> {
     let table_ranges = |table: &ManifestTable| {
         let files = table.files.iter();
-        let ranges = files.map(|file| (file.min_time, file.max_time));
+        let ranges = files.map(|file| file.time_span());
         (table.name.clone(), ranges.collect())
     };
     manifest.tables.iter().map(table_ranges).collect()

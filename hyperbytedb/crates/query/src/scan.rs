@@ -8,6 +8,7 @@ use std::fmt;
 
 use arrow_array::RecordBatch;
 use influxql::ast::Expr;
+use storage::TimeSpan;
 
 use crate::context::QueryContext;
 use crate::distinct::Named;
@@ -31,6 +32,21 @@ impl TimeBounds {
         min: influxql::TIME_MIN,
         max: influxql::TIME_MAX,
     };
+}
+
+impl From<TimeSpan> for TimeBounds {
+    fn from(span: TimeSpan) -> Self {
+        Self {
+            min: span.first,
+            max: span.last,
+        }
+    }
+}
+
+impl From<TimeBounds> for TimeSpan {
+    fn from(bounds: TimeBounds) -> Self {
+        Self::new(bounds.min, bounds.max)
+    }
 }
 
 /// A field and the type to read it as.

@@ -12,8 +12,8 @@ pub use points::calendar::WEEK_NS;
 #[must_use]
 pub fn shard_range(time: TimeBounds, duration: i64) -> TimeBounds {
     TimeBounds {
-        min: shard_group(time.min, duration).0,
-        max: shard_group(time.max, duration).1,
+        min: shard_group(time.min, duration).first,
+        max: shard_group(time.max, duration).last,
     }
 }
 

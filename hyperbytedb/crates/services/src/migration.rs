@@ -14,7 +14,7 @@ use std::sync::Arc;
 use migration_protocol::{COPY_USER, Status, SyncRequest, SyncResponse};
 use replication::{ReplicationError, SchemaChanger};
 use storage::migration::{MigrationStep, RunRecord, SourceLink, VerifyScope};
-use storage::{Engine, MigrationError, Schema, SchemaChange, StorageError, Version};
+use storage::{Engine, MigrationError, Schema, SchemaChange, StorageError, TimeSpan, Version};
 
 /// The maximum number of times that the schema is planned, for the next stage or because a client has changed it.
 const PLANS_MAX: usize = 200;
@@ -171,7 +171,7 @@ impl MigrationService {
                 scopes.extend(database.policies.iter().map(|policy| VerifyScope {
                     database: database.name.clone(),
                     policy: policy.name.clone(),
-                    time: (i64::MIN, i64::MAX),
+                    time: TimeSpan::ALL,
                     source: Some(run.version),
                 }));
             }

@@ -7,8 +7,8 @@ use divan::Bencher;
 use divan::counter::ItemsCount;
 use points::{Batch, FieldColumn, Table, TagSet, Values};
 use storage::{
-    ColumnId, Engine, EngineConfig, Rows, SeriesFilter, SyncPolicy, TableName, WriteOrigin,
-    WriteRequest,
+    ColumnId, Engine, EngineConfig, Rows, SeriesFilter, SyncPolicy, TableName, TimeSpan,
+    WriteOrigin, WriteRequest,
 };
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
@@ -107,7 +107,7 @@ impl BenchEngine {
             policy: "autogen".into(),
             measurement: "cpu".into(),
         };
-        let view = self.engine.read_view(&name, (i64::MIN, i64::MAX));
+        let view = self.engine.read_view(&name, TimeSpan::ALL);
         let mut view = view.expect("a view").expect("the measurement");
         let selected = view.table.select(&SeriesFilter::Equal {
             key: "hostname".into(),

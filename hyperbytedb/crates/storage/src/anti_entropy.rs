@@ -44,14 +44,15 @@ use crate::rows::retyped::MultiTypeFields;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
+use crate::time_span::TimeSpan;
 
 /// The approximate number of rows that are read at once, and the bytes of memory they may take.
 pub(crate) const CHUNK_LIMITS: (u64, u64) = (1 << 16, 16 << 20);
 
 /// The nanoseconds from the beginning of the first hour to the end of the last.
-fn hours_to_time_range(hours: (i64, i64)) -> (i64, i64) {
+fn hours_to_time_range(hours: (i64, i64)) -> TimeSpan {
     let end = hours.1.saturating_add(1).saturating_mul(HOUR_NS);
-    (hours.0.saturating_mul(HOUR_NS), end.saturating_sub(1))
+    TimeSpan::new(hours.0.saturating_mul(HOUR_NS), end.saturating_sub(1))
 }
 
 /// The files of a measurement at one moment.
@@ -91,7 +92,7 @@ impl<'a> TableSnapshot<'a> {
     fn walk<'w>(
         &'w self,
         files: &'w [Arc<FileHandle>],
-        time: (i64, i64),
+        time: TimeSpan,
         key_filter: Option<KeyFilter<'w>>,
     ) -> Result<SeriesMerger<'w>> {
         SeriesMerger::new(SeriesMergeSpec {
@@ -114,8 +115,8 @@ impl<'a> TableSnapshot<'a> {
     }
 
     /// The files that may have rows in a range of time.
-    fn files_within(&self, time: (i64, i64)) -> Vec<Arc<FileHandle>> {
-        let overlaps = |file: &&Arc<FileHandle>| file.min_time <= time.1 && file.max_time >= time.0;
+    fn files_within(&self, time: TimeSpan) -> Vec<Arc<FileHandle>> {
+        let overlaps = |file: &&Arc<FileHandle>| file.time_span().overlaps(time);
         self.files.iter().filter(overlaps).cloned().collect()
     }
 }

@@ -58,6 +58,7 @@ use crate::state::{
 use crate::table::Table;
 use crate::table::schema::Schema;
 use crate::table::series_bounds::SeriesBounds;
+use crate::time_span::TimeSpan;
 use crate::wal::Wal;
 use crate::worker::{PanickedWorkers, Worker, WorkerSignal};
 use crate::write::group_commit::{CommitRequest, write_loop};
@@ -163,7 +164,7 @@ impl Engine {
     ///
     /// # Errors
     /// When the policy does not exist.
-    pub fn read_view(&self, name: &TableName, time: (i64, i64)) -> Result<Option<ReadView>> {
+    pub fn read_view(&self, name: &TableName, time: TimeSpan) -> Result<Option<ReadView>> {
         let now_ns = self.state.clock.now_ns();
         self.view_from(name, time, |policy| policy.cutoff(now_ns))
     }
@@ -184,7 +185,7 @@ impl Engine {
     pub fn read_view_with_expired(
         &self,
         name: &TableName,
-        time: (i64, i64),
+        time: TimeSpan,
     ) -> Result<Option<ReadView>> {
         let now_ns = self.state.clock.now_ns();
         self.view_from(name, time, |policy| {
@@ -195,7 +196,7 @@ impl Engine {
     fn view_from(
         &self,
         name: &TableName,
-        time: (i64, i64),
+        time: TimeSpan,
         earliest_time: impl FnOnce(&Policy) -> i64,
     ) -> Result<Option<ReadView>> {
         let (table, policy) = {
@@ -209,9 +210,9 @@ impl Engine {
         let Some(table) = table else {
             return Ok(None);
         };
-        let from = time.0.max(earliest_time(&policy));
+        let time = TimeSpan::new(time.first.max(earliest_time(&policy)), time.last);
         let data = self.state.data.clone();
-        Ok(Some(ReadView::new(table, (from, time.1), data)))
+        Ok(Some(ReadView::new(table, time, data)))
     }
 
     /// Calls `read` with the schema.

@@ -31,6 +31,7 @@ use crate::read::series_merge::{
 };
 use crate::state::EngineState;
 use crate::table::Table;
+use crate::time_span::TimeSpan;
 
 /// The points that are verified together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,7 +39,7 @@ pub struct VerifyScope {
     pub database: String,
     pub policy: String,
     /// Nanoseconds since 1970, both ends included.
-    pub time: (i64, i64),
+    pub time: TimeSpan,
     /// The version of the source that they are compared with; `None` if no migration has copied into the database.
     pub source: Option<Version>,
 }
@@ -96,8 +97,7 @@ fn tables(state: &EngineState, scope: &VerifyScope) -> Result<Vec<Arc<Table>>> {
 pub(crate) fn has_lost_files(state: &EngineState, scope: &VerifyScope) -> Result<bool> {
     let tables = tables(state, scope)?;
     let files = tables.iter().flat_map(|table| table.files());
-    let mut files =
-        files.filter(|file| file.min_time <= scope.time.1 && file.max_time >= scope.time.0);
+    let mut files = files.filter(|file| file.time_span().overlaps(scope.time));
     Ok(files.any(|file| state.data.check_length(&file).is_err()))
 }
 
@@ -105,20 +105,19 @@ pub(crate) fn has_lost_files(state: &EngineState, scope: &VerifyScope) -> Result
 fn visit_chunks(
     state: &EngineState,
     table: &Table,
-    time: (i64, i64),
+    time: TimeSpan,
     key_filter: Option<KeyFilter<'_>>,
     visit: &mut dyn FnMut(MergedBatch, &[ColumnDef]),
 ) -> Result<()> {
-    let overlaps = |first: i64, last: i64| first <= time.1 && last >= time.0;
     let inner = table.read();
     let files = inner
         .files
         .iter()
-        .filter(|file| overlaps(file.min_time, file.max_time));
+        .filter(|file| file.time_span().overlaps(time));
     let files: Vec<_> = files.cloned().collect();
     let runs = inner.memtable.runs().iter().chain(&inner.frozen);
     let runs: Vec<_> = runs
-        .filter(|run| overlaps(run.min_time, run.max_time))
+        .filter(|run| run.time_span().overlaps(time))
         .cloned()
         .collect();
     if files.is_empty() && runs.is_empty() {

@@ -11,6 +11,7 @@ use points::FieldType;
 
 use crate::clock::Version;
 use crate::series::SeriesId;
+use crate::time_span::TimeSpan;
 
 pub mod cast;
 pub mod convert;
@@ -310,10 +311,10 @@ impl Rows {
 
     /// The earliest and latest time; `None` without rows.
     #[must_use]
-    pub fn time_bounds(&self) -> Option<(i64, i64)> {
+    pub fn time_bounds(&self) -> Option<TimeSpan> {
         let min = self.times.iter().min()?;
         let max = self.times.iter().max()?;
-        Some((*min, *max))
+        Some(TimeSpan::new(*min, *max))
     }
 }
 

@@ -19,6 +19,7 @@ use crate::series::{SeriesId, SeriesIndex};
 use crate::table::overlaps::OverlapCache;
 use crate::table::tombstone::{DatabaseTombstone, MatchedSeries, Tombstones};
 use crate::table::watch::WriteWatch;
+use crate::time_span::TimeSpan;
 
 mod accessors;
 mod columns;
@@ -268,11 +269,11 @@ impl TableInner {
     }
 
     /// The first and last time, and the lowest and highest version, of each file and each run in memory.
-    pub fn source_bounds(&self) -> impl Iterator<Item = ((i64, i64), (Version, Version))> {
+    pub fn source_bounds(&self) -> impl Iterator<Item = (TimeSpan, (Version, Version))> {
         let runs = self.memtable.runs().iter().chain(&self.frozen);
-        let runs = runs.map(|run| ((run.min_time, run.max_time), run.versions()));
+        let runs = runs.map(|run| (run.time_span(), run.versions()));
         let files = self.files.iter();
-        runs.chain(files.map(|file| ((file.min_time, file.max_time), file.versions())))
+        runs.chain(files.map(|file| (file.time_span(), file.versions())))
     }
 
     /// The highest version of any value.

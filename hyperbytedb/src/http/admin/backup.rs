@@ -19,7 +19,7 @@ use serde_json::json;
 use services::statements::ResponseChunk;
 use services::write::WriteError;
 use storage::backup::Backup;
-use storage::{Engine, StorageError, TableName};
+use storage::{Engine, StorageError, TableName, TimeSpan};
 use tokio::sync::mpsc;
 
 use crate::http::common::error::HttpError;
@@ -185,7 +185,7 @@ pub fn export(engine: &Arc<Engine>, request: &HttpRequest) -> Result<HttpRespons
     // An incremental export may request the days of a dropped policy; it gets a response without points.
     let policy = selection.policy.as_deref().filter(|_| format != "parquet");
     check_exists(engine, &selection.database, policy)?;
-    if selection.time.0 > selection.time.1 {
+    if selection.time.is_empty() {
         return Err(HttpError::Parameter("start is after end".to_string()));
     }
     match format {
@@ -305,7 +305,7 @@ pub(super) fn parse_selection(parameters: &RequestParameters) -> Result<ExportRe
         database: text("db").unwrap_or_default(),
         policy: text("rp"),
         measurement: text("measurement"),
-        time: (time("start", i64::MIN)?, time("end", i64::MAX)?),
+        time: TimeSpan::new(time("start", i64::MIN)?, time("end", i64::MAX)?),
         lines_only: parameters.get("lponly") == Some("true"),
     })
 }

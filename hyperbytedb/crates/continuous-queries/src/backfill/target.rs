@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use influxql::ast::MeasurementName;
-use storage::{Engine, Result, TableName};
+use storage::{Engine, Result, TableName, TimeSpan};
 
 use crate::definition::QueryDefinition;
 use crate::schedule::Schedule;
@@ -14,7 +14,7 @@ use crate::sources::{SourceTables, find_policy};
 pub fn writable_since(definition: &QueryDefinition, engine: &Engine, now: i64) -> i64 {
     let since = engine.with_schema(|schema| {
         let policy = find_policy(definition.target()?, schema)?;
-        Some(policy.cutoff(now).max(policy.write_window(now).0))
+        Some(policy.cutoff(now).max(policy.write_window(now).first))
     });
     since.unwrap_or(i64::MIN)
 }
@@ -67,7 +67,7 @@ pub fn ranges_without_results(
 
 fn has_points(tables: &[TableName], engine: &Engine, times: &Range<i64>) -> Result<bool> {
     for table in tables {
-        if let Some(view) = engine.read_view(table, (times.start, times.end - 1))?
+        if let Some(view) = engine.read_view(table, TimeSpan::new(times.start, times.end - 1))?
             && !view.series_with_points(&view.table.series())?.is_empty()
         {
             return Ok(true);

@@ -82,7 +82,7 @@ pub fn open_view(
     scan: &Scan,
     budget: &ScanBudget,
 ) -> Result<Option<(ReadView, bool)>, QueryError> {
-    let time = (scan.time.min, scan.time.max);
+    let time = scan.time.into();
     let view = if budget.reads_retained() {
         engine.read_view_with_expired(&scan.table, time)?
     } else {

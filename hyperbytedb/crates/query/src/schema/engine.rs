@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use points::FieldType;
-use storage::{Engine, SeriesFilter, SeriesId, SeriesSet, Table, pairs_of_key};
+use storage::{Engine, SeriesFilter, SeriesId, SeriesSet, Table, TimeSpan, pairs_of_key};
 
 use crate::error::QueryError;
 use crate::scan::{TableName, TimeBounds};
@@ -54,7 +54,7 @@ impl EngineSchema {
                 (SeriesFilter::Const(true), None) => None,
                 (filter, None) => Some(table.select(filter)),
                 (filter, Some(time)) => {
-                    let view = self.engine.read_view(&table.name(), (time.min, time.max))?;
+                    let view = self.engine.read_view(&table.name(), time.into())?;
                     let Some(view) = view else {
                         continue;
                     };
@@ -168,7 +168,7 @@ impl SchemaView for EngineSchema {
         };
         let duration = self.shard_duration(name);
         let TimeBounds { min: from, max: to } = shard_range(time, duration);
-        table.fields_in((from, to))
+        table.fields_in(TimeSpan::new(from, to))
     }
 
     fn shard_groups(&self, name: &TableName) -> Vec<i64> {

@@ -11,7 +11,9 @@ use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count};
 use replication::SchemaChanger;
-use storage::{CastReport, DeclaredType, Engine, FieldChange, LossyValue, Schema, SchemaChange};
+use storage::{
+    CastReport, DeclaredType, Engine, FieldChange, LossyValue, Schema, SchemaChange, TimeSpan,
+};
 
 use super::names::measurement_not_found;
 use super::renames::rename_measurement;
@@ -94,7 +96,7 @@ fn alter_field(
     };
     let mut report = CastReport::default();
     for table in &tables {
-        if let Some(view) = engine.read_view(&table.name(), (i64::MIN, i64::MAX))? {
+        if let Some(view) = engine.read_view(&table.name(), TimeSpan::ALL)? {
             report.add(view, (name, field_type), || context.check())?;
         }
     }

@@ -16,6 +16,7 @@ use crate::error::Result;
 use crate::read::series_merge::MergedBatch;
 use crate::rows::Column;
 use crate::series::decode_key;
+use crate::time_span::TimeSpan;
 use crate::wal::{RowVersions, encode_rows};
 use crate::write::admit::policy_creation_version;
 use crate::write::dropped_fields::remove_empty_rows;
@@ -55,7 +56,7 @@ pub(crate) fn visit_rows(
 pub(crate) fn visit_points(
     snapshot: &TableSnapshot<'_>,
     name: &TableName,
-    time: (i64, i64),
+    time: TimeSpan,
     visit: &mut dyn FnMut(PointTable) -> bool,
 ) -> Result<()> {
     let files = snapshot.files_within(time);

@@ -9,6 +9,7 @@ use crate::catalog::names::MeasurementNames;
 use crate::catalog::record::{Backfill, ContinuousQuery, DeclaredType, Subscription, TableName};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
+use crate::time_span::TimeSpan;
 
 /// The name of the policy that a new database gets.
 pub const DEFAULT_POLICY: &str = "autogen";
@@ -93,7 +94,7 @@ pub fn shard_duration_for(duration_ns: i64) -> i64 {
 /// The shard group of `duration` nanoseconds that contains a time; both ends included. As in InfluxDB, groups are
 /// counted from Go's zero time, the year 1, which began on a Monday.
 #[must_use]
-pub fn shard_group(time: i64, duration: i64) -> (i64, i64) {
+pub fn shard_group(time: i64, duration: i64) -> TimeSpan {
     const DAYS_TO_1970: i128 = 719_162;
     // A whole number of weeks after Go's zero time: suits most durations, and is much faster.
     const MONDAY_NS: i64 = -3 * DAY_NS;
@@ -107,7 +108,7 @@ pub fn shard_group(time: i64, duration: i64) -> (i64, i64) {
         }
     };
     let start = time.saturating_sub(offset);
-    (start, start.saturating_add(duration - 1))
+    TimeSpan::new(start, start.saturating_add(duration - 1))
 }
 
 /// The requested duration, but at least an hour, and no longer than makes sense for the policy's own duration
@@ -219,7 +220,7 @@ impl Policy {
 
     /// The times of points that writes may contain by the policy's write limits, both ends included.
     #[must_use]
-    pub fn write_window(&self, now_ns: i64) -> (i64, i64) {
+    pub fn write_window(&self, now_ns: i64) -> TimeSpan {
         let from = match self.past_limit_ns {
             0 => i64::MIN,
             limit => now_ns.saturating_sub(limit),
@@ -228,7 +229,7 @@ impl Policy {
             0 => i64::MAX,
             limit => now_ns.saturating_add(limit),
         };
-        (from, to)
+        TimeSpan::new(from, to)
     }
 
     /// The earliest time that a read may return or a write may store.
@@ -387,7 +388,7 @@ mod tests {
     #[test]
     fn shard_groups_align_to_year_one() {
         let group = |day: i64, duration: i64| {
-            let (start, end) = shard_group(day * DAY_NS, duration);
+            let (start, end) = shard_group(day * DAY_NS, duration).into();
             assert_eq!(end - start, duration - 1);
             points::calendar::date_from_days(start.div_euclid(DAY_NS))
         };
@@ -399,7 +400,7 @@ mod tests {
         assert_eq!(group(0, 5 * DAY_NS), (1969, 12, 30));
         assert_eq!(group(19_675, 5 * DAY_NS), (2023, 11, 12));
         assert_eq!(group(19_675, 7 * DAY_NS), (2023, 11, 13));
-        assert_eq!(shard_group(0, 7 * HOUR_NS).0, -2 * HOUR_NS);
+        assert_eq!(shard_group(0, 7 * HOUR_NS).first, -2 * HOUR_NS);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
+use crate::time_span::TimeSpan;
 
 /// A Parquet file of one measurement and one partition of time.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -29,10 +30,10 @@ pub struct FileEntry {
     /// The times (both ends included) in which a column has values, by its name in the file. Only contains columns
     /// without values in some of the file's partitions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub column_spans: BTreeMap<String, Vec<(i64, i64)>>,
+    pub column_spans: BTreeMap<String, Vec<TimeSpan>>,
     /// The times (both ends included) in which the file has rows. Empty unless some of its partitions have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub row_spans: Vec<(i64, i64)>,
+    pub row_spans: Vec<TimeSpan>,
     /// Tag columns of the file.
     pub tag_keys: Vec<String>,
     /// The columns of tags that are not named by [`tag_column`], by tag key.
@@ -64,6 +65,13 @@ pub fn value_version_column(physical: &str) -> String {
 }
 
 impl FileEntry {
+    /// The times of its first and its last row.
+    #[inline]
+    #[must_use]
+    pub fn time_span(&self) -> TimeSpan {
+        TimeSpan::new(self.min_time, self.max_time)
+    }
+
     /// The lowest and the highest version of its values.
     #[must_use]
     pub fn versions(&self) -> (Version, Version) {
@@ -72,28 +80,25 @@ impl FileEntry {
 
     /// The times in which the file may have rows, both ends included.
     #[must_use]
-    pub fn times(&self) -> Vec<(i64, i64)> {
-        let bounds = (self.min_time, self.max_time);
+    pub fn times(&self) -> Vec<TimeSpan> {
+        let bounds = self.time_span();
         match self.row_spans.as_slice() {
             [] => vec![bounds],
-            spans => spans
-                .iter()
-                .map(|(from, to)| (*from.max(&bounds.0), *to.min(&bounds.1)))
-                .collect(),
+            spans => spans.iter().map(|span| span.intersect(bounds)).collect(),
         }
     }
 
     /// Returns true if the file may have rows in a range of time (both ends included).
     #[must_use]
-    pub fn has_rows(&self, time: (i64, i64)) -> bool {
-        let overlaps = |(from, to): &(i64, i64)| *from <= time.1 && *to >= time.0;
-        overlaps(&(self.min_time, self.max_time))
+    pub fn has_rows(&self, time: TimeSpan) -> bool {
+        let overlaps = |span: &TimeSpan| span.overlaps(time);
+        self.time_span().overlaps(time)
             && (self.row_spans.is_empty() || self.row_spans.iter().any(overlaps))
     }
 
     /// Returns true if a column may have a value in a range of time (both ends included).
     #[must_use]
-    pub fn has_values(&self, physical: &str, time: (i64, i64)) -> bool {
+    pub fn has_values(&self, physical: &str, time: TimeSpan) -> bool {
         self.has_rows(time)
             && self.column_lookup(1)(physical)
             && self.column_spans_overlap(physical, time)
@@ -101,8 +106,8 @@ impl FileEntry {
 
     /// As [`FileEntry::has_values`], for a column that the file has and a range in which it has rows.
     #[must_use]
-    pub fn column_spans_overlap(&self, physical: &str, time: (i64, i64)) -> bool {
-        let overlaps = |(from, to): &(i64, i64)| *from <= time.1 && *to >= time.0;
+    pub fn column_spans_overlap(&self, physical: &str, time: TimeSpan) -> bool {
+        let overlaps = |span: &TimeSpan| span.overlaps(time);
         let spans = self.column_spans.get(physical);
         spans.is_none_or(|spans| spans.iter().any(overlaps))
     }

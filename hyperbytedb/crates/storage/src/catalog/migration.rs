@@ -20,6 +20,7 @@ use super::{Catalog, CatalogTransaction, FORMAT_MIGRATION, MIGRATION, VERIFIED, 
 use crate::clock::Version;
 use crate::clock::migrated::MigrationVersions;
 use crate::error::{MigrationError, Result};
+use crate::time_span::TimeSpan;
 
 pub(crate) use changes::ChangeAuthor;
 
@@ -163,7 +164,7 @@ pub enum MigrationStep {
     Replace {
         database: String,
         policy: String,
-        time: (i64, i64),
+        time: TimeSpan,
         run: Version,
     },
     /// Records that a run has verified these databases.
@@ -180,7 +181,7 @@ pub enum MigrationStep {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VerifiedRange {
     /// Nanoseconds, both ends included.
-    pub time: (i64, i64),
+    pub time: TimeSpan,
     pub run: Version,
     /// Identifies what the other server held.
     pub fingerprint: String,
@@ -257,8 +258,10 @@ impl CatalogTransaction {
 
     /// `created` is the version of the policy, which distinguishes it from a dropped predecessor.
     pub fn verified_range(&mut self, names: (&str, &str), created: Version, range: &VerifiedRange) {
-        self.batch
-            .put(verified_key(names, created, range.time.0), encode(range));
+        self.batch.put(
+            verified_key(names, created, range.time.first),
+            encode(range),
+        );
     }
 
     pub fn remove_verified_ranges(&mut self) {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::series::filter::{SeriesFilter, ValuePattern};
+use crate::time_span::TimeSpan;
 
 /// Names a measurement in a retention policy of a database.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -156,6 +157,13 @@ fn is_zero(version: &Version) -> bool {
 }
 
 impl Tombstone {
+    /// The times that it applies to.
+    #[inline]
+    #[must_use]
+    pub fn time_span(&self) -> TimeSpan {
+        TimeSpan::new(self.min_time, self.max_time)
+    }
+
     /// Returns true if it hides a value with this version, provided that series, time and field match.
     #[must_use]
     pub fn hides_version(&self, version: Version) -> bool {

@@ -45,6 +45,7 @@ use crate::clock::Version;
 use crate::compaction::CompactionLimits;
 use crate::files::{FAN_OUT, FileHandle, Slot};
 use crate::metrics::COMPACTION_KINDS;
+use crate::time_span::TimeSpan;
 
 /// The maximum number of files that one compaction reads.
 const MAX_INPUT_FILES: usize = 64;
@@ -99,12 +100,12 @@ impl FileInfo {
         (self.max_version, self.id)
     }
 
-    fn time(&self) -> (i64, i64) {
-        (self.min_time, self.max_time)
+    fn time(&self) -> TimeSpan {
+        TimeSpan::new(self.min_time, self.max_time)
     }
 
-    fn overlaps(&self, time: (i64, i64)) -> bool {
-        self.min_time <= time.1 && self.max_time >= time.0
+    fn overlaps(&self, time: TimeSpan) -> bool {
+        self.time().overlaps(time)
     }
 }
 
@@ -185,11 +186,11 @@ impl OutputLayout {
     }
 
     /// Splits a time range into `file_count` spans of equal length.
-    fn even((from, to): (i64, i64), file_count: u64) -> Self {
-        let span = i128::from(to) - i128::from(from) + 1;
+    fn even(time: TimeSpan, file_count: u64) -> Self {
+        let span = i128::from(time.last) - i128::from(time.first) + 1;
         let length = span.div_euclid(i128::from(file_count)) + 1;
         Self {
-            start: from,
+            start: time.first,
             length: i64::try_from(length).unwrap_or(i64::MAX),
             file_count,
         }
@@ -255,10 +256,10 @@ fn total_rows(files: &[FileInfo]) -> u64 {
 }
 
 /// The first and the last time of some files.
-fn time_span(files: &[FileInfo]) -> (i64, i64) {
+fn time_span(files: &[FileInfo]) -> TimeSpan {
     let from = files.iter().map(|file| file.min_time).min();
     let to = files.iter().map(|file| file.max_time).max();
-    (from.unwrap_or(i64::MAX), to.unwrap_or(i64::MIN))
+    TimeSpan::new(from.unwrap_or(i64::MAX), to.unwrap_or(i64::MIN))
 }
 
 impl SlotFiles {
@@ -336,9 +337,9 @@ impl Picker<'_> {
     }
 
     /// Returns true if a range of time is longer than a hundred-thousandth of a partition, about a second of a day.
-    fn can_split(&self, (from, to): (i64, i64)) -> bool {
+    fn can_split(&self, time: TimeSpan) -> bool {
         let min_length = i128::from(self.limits.partition_ns / 100_000);
-        i128::from(to) - i128::from(from) > min_length
+        i128::from(time.last) - i128::from(time.first) > min_length
     }
 
     /// Returns true if the files of a slot do not overlap, and no two neighbours would fit into one.
@@ -572,8 +573,8 @@ impl Picker<'_> {
         let wide = slots.iter().filter(|group| group.slot.level > 0);
         wide.rev().find_map(|group| {
             let partition_ns = self.limits.partition_ns;
-            let span = (group.slot.start(partition_ns), group.slot.end(partition_ns));
-            let is_within = |file: &FileInfo| file.min_time >= span.0 && file.max_time <= span.1;
+            let span = TimeSpan::new(group.slot.start(partition_ns), group.slot.end(partition_ns));
+            let is_within = |file: &FileInfo| span.covers(file.time());
             let is_wide = |file: &FileInfo| group.files.iter().any(|other| other.id == file.id);
             let is_late = |file: &&FileInfo| {
                 let mut wide_files = group.files.iter();

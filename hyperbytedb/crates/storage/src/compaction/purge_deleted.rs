@@ -75,7 +75,7 @@ pub(crate) fn next_action(
         return Ok(Some(PurgeAction::MarkClean(file, newest)));
     }
     let partition_ns = state.partition_ns(&table.stored_name);
-    let slot = Slot::containing((file.min_time, file.max_time), partition_ns);
+    let slot = Slot::containing(file.time_span(), partition_ns);
     Ok(Some(PurgeAction::Rewrite(CompactionJob {
         kind: CompactionKind::Purge,
         inputs: vec![file.id],

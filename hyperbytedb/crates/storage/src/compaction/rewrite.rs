@@ -24,6 +24,7 @@ use crate::series::SeriesId;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, ResolvedTombstone};
+use crate::time_span::TimeSpan;
 
 /// The maximum number of rows that are read at once.
 const CHUNK_ROWS: u64 = 1 << 18;
@@ -197,7 +198,7 @@ fn write_outputs(
         filter: None,
         columns: &inputs.columns,
         tombstones: &inputs.tombstones,
-        time: (inputs.retained_since, i64::MAX),
+        time: TimeSpan::new(inputs.retained_since, i64::MAX),
         max_rows: CHUNK_ROWS,
         max_bytes: memory as u64 / 4,
     })?;

@@ -19,6 +19,7 @@ use crate::ddl::{
 };
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
+use crate::time_span::TimeSpan;
 
 /// Carries out a change, and records it in the record of an open migration.
 pub(crate) fn perform(
@@ -79,7 +80,7 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
                 policy: policy.as_deref(),
                 measurements,
                 series,
-                time: (*min_time, *max_time),
+                time: TimeSpan::new(*min_time, *max_time),
                 version: context.version,
             };
             delete::delete(state, context, &request)

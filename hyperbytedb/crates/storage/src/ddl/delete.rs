@@ -23,6 +23,7 @@ use crate::error::Result;
 use crate::state::{EngineState, PendingDelete, WatchedTable};
 use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, MatchedSeries};
+use crate::time_span::TimeSpan;
 
 /// After a delete, reads must merge the points in memory until they are flushed. This is the minimum interval at which
 /// deletes ask for a flush.
@@ -37,7 +38,7 @@ pub(crate) struct DeleteRequest<'a> {
     pub measurements: &'a MeasurementScope,
     pub series: &'a SeriesPredicate,
     /// Nanoseconds, both included.
-    pub time: (i64, i64),
+    pub time: TimeSpan,
     /// The version from another node that ordered the delete; if absent, the delete gets the next version.
     pub version: Option<Version>,
 }
@@ -142,8 +143,8 @@ pub(crate) fn draft_tombstone(delete: &DeleteRequest<'_>) -> Result<DatabaseTomb
         measurements: delete.measurements.clone(),
         renamed: BTreeMap::new(),
         series: delete.series.clone(),
-        min_time: delete.time.0,
-        max_time: delete.time.1,
+        min_time: delete.time.first,
+        max_time: delete.time.last,
         seq: 0,
         wal_position: 0,
     })

@@ -15,6 +15,7 @@ use crate::rows::ColumnId;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
+use crate::time_span::TimeSpan;
 
 /// The number of rows that are read at once in the search for later values.
 const CHUNK_ROWS: u64 = 1 << 16;
@@ -48,7 +49,7 @@ pub(crate) fn drop_fields(
         policy: None,
         measurements: &MeasurementScope::Fields(measurement.to_string(), fields.to_vec()),
         series: &SeriesPredicate::All,
-        time: (i64::MIN, i64::MAX),
+        time: TimeSpan::ALL,
         version: context.version,
     };
     delete(state, context, &request)
@@ -106,7 +107,7 @@ fn has_later_values(
         filter: None,
         columns: &columns,
         tombstones: std::slice::from_ref(tombstone),
-        time: (i64::MIN, i64::MAX),
+        time: TimeSpan::ALL,
         max_rows: CHUNK_ROWS,
         max_bytes: CHUNK_BYTES,
     })?;
@@ -225,7 +226,7 @@ impl ColumnSources {
             filter: None,
             columns: &columns,
             tombstones: &tombstones,
-            time: (i64::MIN, i64::MAX),
+            time: TimeSpan::ALL,
             max_rows: CHUNK_ROWS,
             max_bytes: CHUNK_BYTES,
         })?;

@@ -14,6 +14,7 @@ use crate::series::tag_index::SeriesSet;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::watch::WriteWatch;
+use crate::time_span::TimeSpan;
 
 /// The number of series that are removed under one hold of the lock of the positions. Writes wait meanwhile.
 const SERIES_BATCH_SIZE: usize = 1_000;
@@ -118,7 +119,7 @@ fn find_empty_series(
         files: &files,
         tombstones: &tombstones,
         data: &state.data,
-        time: (i64::MIN, i64::MAX),
+        time: TimeSpan::ALL,
     };
     let present = sources.series_with_points(&candidates)?;
     Ok(candidates - present)

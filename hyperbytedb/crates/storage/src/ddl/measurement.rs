@@ -11,6 +11,7 @@ use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save_with
 use crate::error::Result;
 use crate::state::EngineState;
 use crate::table::Table;
+use crate::time_span::TimeSpan;
 
 /// Drops a measurement in all policies of a database, if it exists. For the old name of a measurement, this ends the
 /// forwarding.
@@ -25,7 +26,7 @@ pub(crate) fn drop_measurement(
         policy: None,
         measurements: &MeasurementScope::One(measurement.to_string()),
         series: &SeriesPredicate::All,
-        time: (i64::MIN, i64::MAX),
+        time: TimeSpan::ALL,
         version: context.version,
     };
     let mut tombstone = draft_tombstone(&delete)?;

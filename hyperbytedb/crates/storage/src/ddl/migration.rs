@@ -17,6 +17,7 @@ use crate::error::{MigrationError, Result};
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
+use crate::time_span::TimeSpan;
 
 pub(crate) fn apply_step(
     state: &EngineState,
@@ -240,7 +241,7 @@ fn replace_range(
     state: &EngineState,
     context: &ChangeContext<'_>,
     (database, policy): (&str, &str),
-    time: (i64, i64),
+    time: TimeSpan,
     run: Version,
 ) -> Result<()> {
     let (tombstone, tables) = {
@@ -291,26 +292,24 @@ fn replace_range(
 fn join_neighbours(
     tombstones: &[Arc<DatabaseTombstone>],
     policy: &str,
-    time: (i64, i64),
+    time: TimeSpan,
     run: Version,
-) -> (i64, i64) {
+) -> TimeSpan {
     let neighbours = tombstones
         .iter()
         .map(|tombstone| &tombstone.tombstone)
         .filter(|tombstone| {
             tombstone.version == run
                 && tombstone.policy.as_deref() == Some(policy)
-                && tombstone.min_time <= time.1.saturating_add(1)
-                && tombstone.max_time >= time.0.saturating_sub(1)
+                && tombstone.min_time <= time.last.saturating_add(1)
+                && tombstone.max_time >= time.first.saturating_sub(1)
         });
-    neighbours.fold(time, |(start, end), tombstone| {
-        (start.min(tombstone.min_time), end.max(tombstone.max_time))
-    })
+    neighbours.fold(time, |joined, tombstone| joined.hull(tombstone.time_span()))
 }
 
 /// Returns true if a table may have rows below a version in a range of time. Only then can it lose series.
-fn has_older_rows(table: &Table, time: (i64, i64), version: Version) -> bool {
+fn has_older_rows(table: &Table, time: TimeSpan, version: Version) -> bool {
     let inner = table.read();
     let mut sources = inner.source_bounds();
-    sources.any(|(times, (oldest, _))| oldest < version && times.0 <= time.1 && times.1 >= time.0)
+    sources.any(|(times, (oldest, _))| oldest < version && times.overlaps(time))
 }

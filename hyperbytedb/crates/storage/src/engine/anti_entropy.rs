@@ -20,6 +20,7 @@ use crate::error::{Result, StorageError};
 use crate::quarantine;
 use crate::state::EngineState;
 use crate::table::Table;
+use crate::time_span::TimeSpan;
 use crate::wal::{WalGap, WalPosition, decode_entry};
 use crate::worker::run_isolated;
 use crate::write::admit::admit_rows;
@@ -106,7 +107,7 @@ impl Engine {
     pub fn visit_points(
         &self,
         table: &Table,
-        time: (i64, i64),
+        time: TimeSpan,
         visit: &mut dyn FnMut(points::Table) -> bool,
     ) -> Result<()> {
         let Some(policy) = self.state.policy_for(&table.stored_name) else {
@@ -117,7 +118,7 @@ impl Engine {
         visit_points(
             &snapshot,
             &table.name(),
-            (time.0.max(cutoff), time.1),
+            TimeSpan::new(time.first.max(cutoff), time.last),
             visit,
         )
     }

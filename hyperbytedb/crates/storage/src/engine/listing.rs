@@ -11,6 +11,7 @@ use crate::engine::Engine;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::table::TableInner;
+use crate::time_span::TimeSpan;
 
 /// The files of one measurement at one moment.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -43,7 +44,7 @@ impl Engine {
         database: &str,
         policy: Option<&str>,
         measurement: &str,
-        time: (i64, i64),
+        time: TimeSpan,
     ) -> Result<FileList> {
         let (policy, table) = self.with_schema(|schema| {
             let policy = schema.database(database)?.policy(policy)?.clone();
@@ -58,10 +59,10 @@ impl Engine {
             return Ok(FileList::default());
         };
         let inner = table.read();
-        let overlaps = |file: &&Arc<FileHandle>| file.min_time <= time.1 && file.max_time >= time.0;
+        let overlaps = |file: &&Arc<FileHandle>| file.time_span().overlaps(time);
         let mut files: Vec<&Arc<FileHandle>> = inner.files.iter().filter(overlaps).collect();
         files.sort_by_key(|file| (file.min_time, file.id));
-        let exact_until = first_inexact_time(&inner, &files).filter(|from| *from <= time.1);
+        let exact_until = first_inexact_time(&inner, &files).filter(|from| *from <= time.last);
         let cutoff = policy.cutoff(self.now_ns());
         Ok(FileList {
             files: files
@@ -76,7 +77,7 @@ impl Engine {
     /// The days within a range of time (nanoseconds, both ends included) on which files may have points of a
     /// measurement, in order. Days that have expired completely are left out.
     #[must_use]
-    pub fn day_fingerprints(&self, name: &TableName, time: (i64, i64)) -> Vec<DayFingerprint> {
+    pub fn day_fingerprints(&self, name: &TableName, time: TimeSpan) -> Vec<DayFingerprint> {
         let table = self.state.schema.read().table(name).cloned();
         let policy = table
             .as_ref()
@@ -84,11 +85,11 @@ impl Engine {
         let (Some(table), Some(policy)) = (table, policy) else {
             return Vec::new();
         };
-        let from = time.0.max(policy.cutoff(self.now_ns()));
+        let retained = TimeSpan::new(time.first.max(policy.cutoff(self.now_ns())), time.last);
         let inner = table.read();
         let mut days: BTreeMap<i64, String> = BTreeMap::new();
-        let mut append = |(first, last): (i64, i64), text: &str| {
-            let (first, last) = (first.max(from), last.min(time.1));
+        let mut append = |span: TimeSpan, text: &str| {
+            let TimeSpan { first, last } = span.intersect(retained);
             if first <= last {
                 for day in first.div_euclid(DAY_NS)..=last.div_euclid(DAY_NS) {
                     days.entry(day).or_default().push_str(text);
@@ -115,9 +116,7 @@ impl Engine {
                 .filter(|resolved| resolved.applies_to_file(file))
             {
                 let deleted = &resolved.definition.tombstone;
-                let clamp = |(first, last): (i64, i64)| {
-                    (first.max(deleted.min_time), last.min(deleted.max_time))
-                };
+                let clamp = |span: TimeSpan| span.intersect(deleted.time_span());
                 let tombstone_key = format!("!{} ", deleted.version);
                 let times = file.times().into_iter().map(clamp);
                 times.for_each(|time| append(time, &tombstone_key));

@@ -11,6 +11,7 @@ use crate::error::Result;
 use crate::migration::{
     self, BatchComparison, FieldFinding, OriginDigests, VerifiedRange, VerifyScope,
 };
+use crate::time_span::TimeSpan;
 
 impl Engine {
     /// The digests of the values in a scope, by measurement.
@@ -78,10 +79,10 @@ impl Engine {
     pub fn verified_range(
         &self,
         names: (&str, &str),
-        time: (i64, i64),
+        time: TimeSpan,
     ) -> Result<Option<VerifiedRange>> {
         let catalog = &self.state.catalog;
-        let range = catalog.verified_range(names, self.policy_version(names)?, time.0)?;
+        let range = catalog.verified_range(names, self.policy_version(names)?, time.first)?;
         let Some(range) = range.filter(|range| range.time == time) else {
             return Ok(None);
         };
@@ -95,8 +96,7 @@ impl Engine {
                     tombstone.is_replacement()
                         && tombstone.hides_version(range.run)
                         && tombstone.policy.as_deref() == Some(names.1)
-                        && tombstone.min_time <= time.1
-                        && tombstone.max_time >= time.0
+                        && tombstone.time_span().overlaps(time)
                 });
         drop(schema);
         let scope = VerifyScope {

@@ -127,9 +127,8 @@ mod tests {
     use crate::catalog::change::{MeasurementRename, NameChange, SchemaChange};
     use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName};
     use crate::config::EngineConfig;
+    use crate::time_span::TimeSpan;
     use points::line_protocol::{DecodeOptions, decode};
-
-    const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 
     fn create_database(engine: &Engine) {
         let change = SchemaChange::CreateDatabase {
@@ -172,8 +171,8 @@ mod tests {
             policy: None,
             measurements: MeasurementScope::One("m".into()),
             series: SeriesPredicate::Equal("host".into(), "a".into()),
-            min_time: ALL_TIME.0,
-            max_time: ALL_TIME.1,
+            min_time: i64::MIN,
+            max_time: i64::MAX,
         };
         engine.apply_change(&delete).unwrap();
     }
@@ -197,7 +196,7 @@ mod tests {
             policy: "autogen".into(),
             measurement: "m".into(),
         };
-        let view = engine.read_view(&name, ALL_TIME)?;
+        let view = engine.read_view(&name, TimeSpan::ALL)?;
         let view = view.map(|view| view.for_series(view.series()));
         let rows = view.map_or(0, |view| {
             view.rows(&[0])

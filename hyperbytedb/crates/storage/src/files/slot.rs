@@ -1,5 +1,7 @@
 //! The spans of time by which files are split: partitions, and slots of eight, 64 and more partitions for few rows.
 
+use crate::time_span::TimeSpan;
+
 /// The number of slots in the next wider one.
 pub const FAN_OUT: i64 = 8;
 /// The number of widths: partitions, and wider slots up to several decades of days.
@@ -17,13 +19,13 @@ impl Slot {
     /// The narrowest slot that contains a range of time, both ends included. If none does, the widest slot with its
     /// start.
     #[must_use]
-    pub fn containing((min_time, max_time): (i64, i64), partition_ns: i64) -> Self {
+    pub fn containing(time: TimeSpan, partition_ns: i64) -> Self {
         let mut slot = Slot { level: 0, index: 0 };
         for level in 0..LEVELS {
             slot.level = level;
             let length = slot.length(partition_ns);
-            slot.index = min_time.div_euclid(length);
-            if max_time.div_euclid(length) == slot.index {
+            slot.index = time.first.div_euclid(length);
+            if time.last.div_euclid(length) == slot.index {
                 break;
             }
         }
@@ -66,7 +68,7 @@ mod tests {
     #[test]
     fn time_range_maps_to_narrowest_slot() {
         let slot_for = |min, max| {
-            let slot = Slot::containing((min, max), 100);
+            let slot = Slot::containing(TimeSpan::new(min, max), 100);
             assert!(slot.start(100) <= min);
             (slot.level, slot.index, slot.end(100) >= max)
         };

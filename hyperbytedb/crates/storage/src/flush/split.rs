@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use crate::files::Slot;
+use crate::time_span::TimeSpan;
 
 /// The approximate maximum number of files that a flush writes for partitions with few rows of one measurement. The
 /// history of many years is spread over thousands of partitions.
@@ -18,7 +19,7 @@ pub(crate) struct SplitRules {
     /// The maximum length of one file.
     pub max_span_ns: i64,
     /// Partitions within these times get files of their own, since more points will come.
-    pub active_range: (i64, i64),
+    pub active_range: TimeSpan,
 }
 
 impl SplitRules {
@@ -36,7 +37,7 @@ impl SplitRules {
         let needs_own_file = |partition: i64, rows: usize| {
             let start = partition.saturating_mul(self.partition_ns);
             let end = start.saturating_add(self.partition_ns);
-            let is_active = end > self.active_range.0 && start <= self.active_range.1;
+            let is_active = end > self.active_range.first && start <= self.active_range.last;
             rows >= MIN_ROWS_FOR_OWN_FILE || is_active
         };
         let group_at_level = |level: u32| {
@@ -83,7 +84,7 @@ mod tests {
         let rules = SplitRules {
             partition_ns: 100,
             max_span_ns,
-            active_range: (2_000_000, 2_000_200),
+            active_range: TimeSpan::new(2_000_000, 2_000_200),
         };
         let files = rules.group_partitions(&partitions.into_iter().collect());
         let files = files.into_iter();

@@ -24,6 +24,7 @@ use crate::series::tag_index::SeriesSet;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::Tombstones;
+use crate::time_span::TimeSpan;
 
 /// Nanoseconds before and after now within which more points are expected, some of them from clocks that are ahead.
 const ACTIVE_WINDOW_NS: i64 = 24 * 3_600_000_000_000;
@@ -88,7 +89,7 @@ impl TableFlush<'_> {
     fn single_partition(&self) -> Option<Slot> {
         let first = self.runs.iter().map(|run| run.min_time).min()?;
         let last = self.runs.iter().map(|run| run.max_time).max()?;
-        let slot = Slot::containing((first, last), self.split_rules.partition_ns);
+        let slot = Slot::containing(TimeSpan::new(first, last), self.split_rules.partition_ns);
         (slot.level == 0).then_some(slot)
     }
 
@@ -230,7 +231,7 @@ fn split_rules_for(state: &EngineState, table: &Table) -> SplitRules {
             policy.partition_ns(max_partition_ns)
         }),
         max_span_ns: policy.map_or(0, |policy| policy.max_file_span_ns()),
-        active_range: (
+        active_range: TimeSpan::new(
             now.saturating_sub(ACTIVE_WINDOW_NS),
             now.saturating_add(ACTIVE_WINDOW_NS),
         ),
@@ -248,7 +249,7 @@ fn split_by_time(rows: Rows, rules: &SplitRules) -> Vec<(Slot, Rows)> {
     let slot_for = |file: &RangeInclusive<i64>| {
         let start = |partition: i64| partition.saturating_mul(rules.partition_ns);
         Slot::containing(
-            (start(*file.start()), start(*file.end())),
+            TimeSpan::new(start(*file.start()), start(*file.end())),
             rules.partition_ns,
         )
     };

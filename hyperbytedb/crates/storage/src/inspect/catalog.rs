@@ -199,7 +199,7 @@ fn database_tombstones(records: &CatalogRecords, database: &str) -> Result<Vec<D
 fn slot_reports(files: &[FileEntry], policy: &Policy, partition_ns: i64) -> Vec<SlotReport> {
     let mut slots: BTreeMap<Slot, (SlotReport, i64)> = BTreeMap::new();
     for file in files {
-        let slot = Slot::containing((file.min_time, file.max_time), partition_ns);
+        let slot = Slot::containing(file.time_span(), partition_ns);
         let from_ns = slot.start(partition_ns);
         let empty = || {
             let report = SlotReport {

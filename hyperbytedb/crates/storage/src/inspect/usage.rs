@@ -6,6 +6,7 @@ use serde::Serialize;
 use crate::catalog::database::Policy;
 use crate::catalog::file::FileEntry;
 use crate::files::Slot;
+use crate::time_span::TimeSpan;
 
 /// The disk usage of a database by policy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -97,11 +98,8 @@ impl FileUsage {
             } else if file.max_time < policy.cutoff(now_ns.saturating_add(DAY_NS)) {
                 self.expiring_bytes += file.bytes;
             }
-            times.push((file.min_time, file.max_time));
-            slots.push(Slot::containing(
-                (file.min_time, file.max_time),
-                partition_ns,
-            ));
+            times.push(file.time_span());
+            slots.push(Slot::containing(file.time_span(), partition_ns));
         }
         self.overlapping_files += count_overlapping(&mut times);
         slots.sort_unstable();
@@ -113,19 +111,19 @@ impl FileUsage {
 }
 
 /// The number of time ranges (both ends included) that overlap another one.
-fn count_overlapping(times: &mut [(i64, i64)]) -> u64 {
+fn count_overlapping(times: &mut [TimeSpan]) -> u64 {
     times.sort_unstable();
     let mut count = 0;
     // The latest end of the previous ranges, and whether the range with that end is already counted.
     let mut latest_end: Option<(i64, bool)> = None;
-    for (from, to) in times.iter().copied() {
+    for time in times {
         match &mut latest_end {
-            Some((end, is_counted)) if from <= *end => {
+            Some((end, is_counted)) if time.first <= *end => {
                 count += 1 + u64::from(!*is_counted);
                 *is_counted = true;
-                *end = (*end).max(to);
+                *end = (*end).max(time.last);
             }
-            latest_end => *latest_end = Some((to, false)),
+            latest_end => *latest_end = Some((time.last, false)),
         }
     }
     count
@@ -203,10 +201,16 @@ mod tests {
     #[test]
     fn long_range_overlaps_all_contained_ranges() {
         assert_eq!(
-            count_overlapping(&mut [(0, 9), (2, 3), (5, 6), (10, 11)]),
+            count_overlapping(&mut [(0, 9), (2, 3), (5, 6), (10, 11)].map(TimeSpan::from)),
             3
         );
-        assert_eq!(count_overlapping(&mut [(0, 1), (2, 3)]), 0);
-        assert_eq!(count_overlapping(&mut [(0, 1), (1, 3), (3, 4)]), 3);
+        assert_eq!(
+            count_overlapping(&mut [(0, 1), (2, 3)].map(TimeSpan::from)),
+            0
+        );
+        assert_eq!(
+            count_overlapping(&mut [(0, 1), (1, 3), (3, 4)].map(TimeSpan::from)),
+            3
+        );
     }
 }

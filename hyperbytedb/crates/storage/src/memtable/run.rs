@@ -10,6 +10,7 @@ use crate::clock::Version;
 use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
+use crate::time_span::TimeSpan;
 
 /// The average number of rows per series from which on a run stores where each series begins. Finding that out again
 /// for every read would touch memory all over the run.
@@ -41,7 +42,7 @@ pub struct SeriesRows {
     from: u32,
     to: u32,
     /// The times of the first and the last row.
-    times: (i64, i64),
+    times: TimeSpan,
 }
 
 impl SeriesRows {
@@ -54,20 +55,22 @@ impl SeriesRows {
     pub fn visit_time_ranges(
         &self,
         rows: &Rows,
-        ranges: &[(i64, i64)],
+        ranges: &[TimeSpan],
         visit: &mut dyn FnMut(Range<usize>),
     ) {
-        let (first, last) = self.times;
-        let from = ranges.partition_point(|(_, to)| *to < first);
-        let overlapping = ranges[from..].iter().take_while(|range| range.0 <= last);
+        let TimeSpan { first, last } = self.times;
+        let from = ranges.partition_point(|range| range.last < first);
+        let overlapping = ranges[from..]
+            .iter()
+            .take_while(|range| range.first <= last);
         for range in overlapping {
             let mut part = self.rows();
-            if first < range.0 {
-                part.start += lower_bound(&rows.times[self.rows()], range.0);
+            if first < range.first {
+                part.start += lower_bound(&rows.times[self.rows()], range.first);
             }
-            if last > range.1 {
-                part.end =
-                    part.start + lower_bound(&rows.times[part.clone()], range.1.saturating_add(1));
+            if last > range.last {
+                part.end = part.start
+                    + lower_bound(&rows.times[part.clone()], range.last.saturating_add(1));
             }
             if !part.is_empty() {
                 visit(part);
@@ -77,6 +80,13 @@ impl SeriesRows {
 }
 
 impl SortedRun {
+    /// The earliest and the latest time of its rows.
+    #[inline]
+    #[must_use]
+    pub fn time_span(&self) -> TimeSpan {
+        TimeSpan::new(self.min_time, self.max_time)
+    }
+
     /// The lowest and the highest version of its values.
     #[must_use]
     pub fn versions(&self) -> (Version, Version) {
@@ -86,7 +96,7 @@ impl SortedRun {
     /// Returns `None` if there are no rows.
     #[must_use]
     pub fn new(rows: Rows) -> Option<Self> {
-        let (min_time, max_time) = rows.time_bounds()?;
+        let time = rows.time_bounds()?;
         let series_offsets = series_offsets(&rows);
         let bytes = rows.bytes()
             + series_offsets
@@ -96,8 +106,8 @@ impl SortedRun {
         Some(Self {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             rows: Arc::new(rows),
-            min_time,
-            max_time,
+            min_time: time.first,
+            max_time: time.last,
             min_version,
             max_version,
             bytes,
@@ -107,19 +117,17 @@ impl SortedRun {
 
     /// Returns true if a column has a value in a range of time (both ends included).
     #[must_use]
-    pub fn has_values(&self, column: ColumnId, time: (i64, i64)) -> bool {
-        if self.min_time > time.1 || self.max_time < time.0 {
+    pub fn has_values(&self, column: ColumnId, time: TimeSpan) -> bool {
+        if !self.time_span().overlaps(time) {
             return false;
         }
         let Some(column) = self.rows.column(column) else {
             return false;
         };
-        let is_contained = time.0 <= self.min_time && self.max_time <= time.1;
+        let is_contained = time.covers(self.time_span());
         let mut rows = self.rows.times.iter().enumerate();
         is_contained
-            || rows.any(|(row, row_time)| {
-                time.0 <= *row_time && *row_time <= time.1 && !column.values.is_null(row)
-            })
+            || rows.any(|(row, row_time)| time.contains(*row_time) && !column.values.is_null(row))
     }
 
     /// Returns true if a column has a value with this version or a later one.
@@ -195,7 +203,7 @@ fn series_rows(all: &Rows, series: SeriesId, rows: Range<usize>) -> SeriesRows {
         series,
         from: rows.start as u32,
         to: rows.end as u32,
-        times: (all.times[rows.start], all.times[rows.end - 1]),
+        times: TimeSpan::new(all.times[rows.start], all.times[rows.end - 1]),
     }
 }
 
@@ -298,16 +306,16 @@ mod tests {
     #[test]
     fn rows_are_split_at_time_range_bounds() {
         let run = run(&[(1, 10), (2, 20)]);
-        let rows_in = |ranges: &[(i64, i64)]| {
+        let rows_in = |ranges: &[TimeSpan]| {
             let mut parts = Vec::new();
             for span in run.series_rows(None) {
                 span.visit_time_ranges(&run.rows, ranges, &mut |part| parts.push(part));
             }
             parts
         };
-        assert_eq!(rows_in(&[(i64::MIN, i64::MAX)]), [0..10, 10..30]);
+        assert_eq!(rows_in(&[TimeSpan::ALL]), [0..10, 10..30]);
         assert_eq!(
-            rows_in(&[(-5, -1), (0, 20), (41, 49), (85, 120), (300, 400)]),
+            rows_in(&[(-5, -1), (0, 20), (41, 49), (85, 120), (300, 400)].map(TimeSpan::from)),
             [0..3, 9..10, 10..13, 19..23]
         );
         assert!(rows_in(&[]).is_empty());

@@ -21,6 +21,7 @@ use crate::series::{decode_key, encode_key};
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
+use crate::time_span::TimeSpan;
 
 /// The number of fields with surplus values that are named.
 const MAX_SURPLUS_FINDINGS: usize = 100;
@@ -92,8 +93,8 @@ pub(crate) fn compare(
         let (table, deletes) = table_and_deletes(state, scope, measurement)?;
         let times = series.values().flatten();
         let times = times.flat_map(|expected| &expected.rows.times[expected.range.clone()]);
-        let time = times.fold((i64::MAX, i64::MIN), |(first, last), time| {
-            (first.min(*time), last.max(*time))
+        let time = times.fold(TimeSpan::new(i64::MAX, i64::MIN), |span, time| {
+            span.hull(TimeSpan::new(*time, *time))
         });
         if let Some(table) = table {
             let keys: HashSet<Vec<u8>> = series.keys().cloned().collect();

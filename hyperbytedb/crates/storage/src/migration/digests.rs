@@ -10,6 +10,7 @@ use crate::clock::Version;
 use crate::error::Result;
 use crate::state::EngineState;
 use crate::table::Table;
+use crate::time_span::TimeSpan;
 
 /// The digests of a measurement's values, as [`visit_digests`] computes them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -59,14 +60,14 @@ pub(crate) fn has_later_copies(state: &EngineState, scope: &VerifyScope) -> Resu
         let candidates = inner
             .source_bounds()
             .filter(|(_, (oldest, newest))| *oldest < range.end && *newest > source)
-            .map(|((first, last), _)| (first.max(scope.time.0), last.min(scope.time.1)));
-        let mut times: Vec<_> = candidates.filter(|(first, last)| first <= last).collect();
+            .map(|(time, _)| time.intersect(scope.time));
+        let mut times: Vec<_> = candidates.filter(|time| !time.is_empty()).collect();
         drop(inner);
         times.sort_unstable();
         times.dedup_by(|next, joined| {
-            let overlaps = next.0 <= joined.1;
+            let overlaps = next.first <= joined.last;
             if overlaps {
-                joined.1 = joined.1.max(next.1);
+                joined.last = joined.last.max(next.last);
             }
             overlaps
         });
@@ -86,7 +87,7 @@ pub(crate) fn has_later_copies(state: &EngineState, scope: &VerifyScope) -> Resu
 fn table_digests(
     state: &EngineState,
     table: &Table,
-    time: (i64, i64),
+    time: TimeSpan,
     classifier: OriginClassifier,
 ) -> Result<OriginDigests> {
     let (name, mut digests) = (table.name(), OriginDigests::default());

@@ -18,6 +18,7 @@ use crate::files::{
     LocalStore, OpenFileCache, ReadAt, RemoteEntry, RemoteFile, RemoteStore, first_corrupt_offset,
 };
 use crate::rows::{ColumnId, Rows};
+use crate::time_span::TimeSpan;
 
 /// The data files of the engine.
 pub struct DataFiles {
@@ -159,7 +160,7 @@ impl DataFiles {
         file: &FileEntry,
         footer: &Footer,
         columns: &[(ColumnId, String)],
-        rows: (&[RowRange], (i64, i64)),
+        rows: (&[RowRange], TimeSpan),
         reading: ReadMode,
     ) -> Result<Rows> {
         let path = self.local_path(file);

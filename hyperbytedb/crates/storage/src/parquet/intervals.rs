@@ -14,6 +14,7 @@ use base64::engine::general_purpose::STANDARD;
 use points::varint::{push_varint, take_varint};
 
 use super::series_ranges::{SeriesSpan, decompress_text};
+use crate::time_span::TimeSpan;
 
 /// Series with fewer rows fit into one page anyway, and there may be very many of them.
 const MIN_SERIES_ROWS: usize = 8;
@@ -232,7 +233,7 @@ impl Intervals {
     /// The rows of a series within a range of time (both ends included), with the times of the first and the last of
     /// them; `None` if its times are not regular.
     #[must_use]
-    pub fn rows_in(&self, span: &SeriesSpan, time: (i64, i64)) -> Option<(Range<u64>, (i64, i64))> {
+    pub fn rows_in(&self, span: &SeriesSpan, time: TimeSpan) -> Option<(Range<u64>, TimeSpan)> {
         let progressions = self.progressions_for(&(span.first_row..span.first_row + span.rows));
         let row_before = |time: i64| {
             let index = progressions.partition_point(|progression| progression.last_time() < time);
@@ -242,8 +243,8 @@ impl Intervals {
             }
         };
         let last = progressions.last()?;
-        let from = row_before(time.0);
-        let to = match time.1.checked_add(1) {
+        let from = row_before(time.first);
+        let to = match time.last.checked_add(1) {
             Some(end) => row_before(end),
             None => last.end_row(),
         };
@@ -254,7 +255,7 @@ impl Intervals {
             let index = progressions.partition_point(|progression| progression.end_row() <= row);
             Some(progressions.get(index)?.time_at(row))
         };
-        Some((from..to, (time_at(from)?, time_at(to - 1)?)))
+        Some((from..to, TimeSpan::new(time_at(from)?, time_at(to - 1)?)))
     }
 
     /// Appends the times of rows of one series. Returns `false` if they are not regular.
@@ -424,16 +425,16 @@ mod tests {
                     prop_assert_eq!(&decoded, times);
                 }
                 for pair in boundaries.windows(2) {
-                    let time = (pair[0].min(pair[1]), pair[0].max(pair[1]));
-                    let from = times.partition_point(|row_time| *row_time < time.0);
-                    let to = times.partition_point(|row_time| *row_time <= time.1);
+                    let time = TimeSpan::new(pair[0].min(pair[1]), pair[0].max(pair[1]));
+                    let from = times.partition_point(|row_time| *row_time < time.first);
+                    let to = times.partition_point(|row_time| *row_time <= time.last);
                     let selection = intervals.rows_in(&span, time);
                     prop_assert_eq!(selection.is_some(), is_regular);
                     let Some((selected_rows, bounds)) = selection else { continue };
                     prop_assert_eq!(selected_rows.end - selected_rows.start, (to - from) as u64);
                     if from < to {
                         prop_assert_eq!(selected_rows.start - rows.start, from as u64);
-                        prop_assert_eq!(bounds, (times[from], times[to - 1]));
+                        prop_assert_eq!(bounds, TimeSpan::new(times[from], times[to - 1]));
                         let mut part = Vec::new();
                         prop_assert!(intervals.append_times(selected_rows, &mut part));
                         prop_assert_eq!(part.as_slice(), &times[from..to]);
@@ -449,7 +450,7 @@ mod tests {
             let packed = zstd::encode_all(bytes.as_slice(), 1).unwrap();
             let (_, list) = build_intervals(&[(0..20).collect(), vec![i64::MIN, i64::MAX]]);
             if let Some(intervals) = Intervals::decode(&STANDARD.encode(packed), list.spans()) {
-                let _ = intervals.rows_in(&list.span(0), (5, 9));
+                let _ = intervals.rows_in(&list.span(0), TimeSpan::new(5, 9));
                 let _ = intervals.append_times(0..20, &mut Vec::new());
             }
         }

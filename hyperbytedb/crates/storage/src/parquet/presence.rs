@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use arrow_array::Array;
 
 use crate::rows::{ColumnId, Rows};
+use crate::time_span::TimeSpan;
 
 /// The maximum number of time spans recorded for rows, or for one column; further ones are joined.
 const MAX_SPANS: usize = 32;
@@ -58,7 +59,7 @@ impl PartitionPresence {
     }
 
     /// The time spans with values, of columns without values in some partitions that have rows.
-    pub fn column_spans(&self) -> BTreeMap<ColumnId, Vec<(i64, i64)>> {
+    pub fn column_spans(&self) -> BTreeMap<ColumnId, Vec<TimeSpan>> {
         let has_gaps = |partitions: &&BTreeSet<i64>| partitions.len() < self.partitions.len();
         let sparse_columns = self
             .columns
@@ -70,7 +71,7 @@ impl PartitionPresence {
     }
 
     /// The time spans of consecutive partitions with rows; empty if there are no gaps between them.
-    pub fn row_spans(&self) -> Vec<(i64, i64)> {
+    pub fn row_spans(&self) -> Vec<TimeSpan> {
         let mut runs: Vec<(i64, i64)> = Vec::new();
         for partition in &self.partitions {
             match runs.last_mut() {
@@ -90,7 +91,7 @@ impl PartitionPresence {
         let last = gaps.iter().copied().chain([runs.len()]);
         first
             .zip(last)
-            .map(|(first, end)| (self.start(runs[first].0), self.end(runs[end - 1].1)))
+            .map(|(first, end)| TimeSpan::new(self.start(runs[first].0), self.end(runs[end - 1].1)))
             .collect()
     }
 
@@ -102,8 +103,8 @@ impl PartitionPresence {
         self.start(partition).saturating_add(self.partition_ns - 1)
     }
 
-    fn spans_for(&self, column_partitions: &BTreeSet<i64>) -> Vec<(i64, i64)> {
-        let mut spans: Vec<(i64, i64)> = Vec::new();
+    fn spans_for(&self, column_partitions: &BTreeSet<i64>) -> Vec<TimeSpan> {
+        let mut spans: Vec<TimeSpan> = Vec::new();
         let mut is_contiguous = false;
         for partition in &self.partitions {
             if !column_partitions.contains(partition) {
@@ -113,8 +114,8 @@ impl PartitionPresence {
             let (start, end) = (self.start(*partition), self.end(*partition));
             let extends_last = is_contiguous || spans.len() == MAX_SPANS;
             match spans.last_mut() {
-                Some(last) if extends_last => last.1 = end,
-                _ => spans.push((start, end)),
+                Some(span) if extends_last => span.last = end,
+                _ => spans.push(TimeSpan::new(start, end)),
             }
             is_contiguous = true;
         }
@@ -154,7 +155,7 @@ mod tests {
         let spans = presence.column_spans();
         assert_eq!(
             spans.into_iter().collect::<Vec<_>>(),
-            [(0, vec![(0, 9), (30, 49)])]
+            [(0, vec![TimeSpan::new(0, 9), TimeSpan::new(30, 49)])]
         );
     }
 
@@ -170,11 +171,14 @@ mod tests {
             presence.row_spans()
         };
         assert!(spans(&[3, 4, 5]).is_empty());
-        assert_eq!(spans(&[0, 1, 7]), [(0, 19), (70, 79)]);
+        assert_eq!(
+            spans(&[0, 1, 7]),
+            [TimeSpan::new(0, 19), TimeSpan::new(70, 79)]
+        );
         let monthly: Vec<i64> = (0..100).map(|i| i * 30 + i / 50 * 1_000).collect();
         let monthly = spans(&monthly);
         assert_eq!(monthly.len(), MAX_SPANS);
-        let covers = |time: i64| monthly.iter().any(|span| span.0 <= time && time <= span.1);
+        let covers = |time: i64| monthly.iter().any(|span| span.contains(time));
         assert!(covers(49 * 300) && covers(50 * 300 + 10_000) && !covers(50 * 300));
     }
 
@@ -186,6 +190,6 @@ mod tests {
             .collect();
         presence.push(&rows(&points));
         let spans = &presence.column_spans()[&0];
-        assert_eq!((spans.len(), spans[MAX_SPANS - 1].1), (MAX_SPANS, 1989));
+        assert_eq!((spans.len(), spans[MAX_SPANS - 1].last), (MAX_SPANS, 1989));
     }
 }

@@ -23,6 +23,7 @@ use crate::files::ReadAt;
 use crate::rows::{Column, ColumnId, Rows, Versions};
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
+use crate::time_span::TimeSpan;
 
 /// The maximum number of rows for which memory is reserved before they are read.
 const MAX_RESERVED_ROWS: u64 = 1 << 20;
@@ -45,13 +46,13 @@ pub struct RowRange {
     pub first_row: u64,
     pub rows: u64,
     /// The times of the first and the last of them, if known without reading.
-    pub times: Option<(i64, i64)>,
+    pub times: Option<TimeSpan>,
 }
 
 /// The rows of some series (without a set, of all) whose times may be in the range (both ends included).
 pub fn select_rows(
     footer: &Footer,
-    time: (i64, i64),
+    time: TimeSpan,
     index: &SeriesIndex,
     selection: Option<&SeriesSet>,
 ) -> Vec<RowRange> {
@@ -66,18 +67,19 @@ pub fn select_rows(
 pub fn select_series_rows(
     footer: &Footer,
     (span, series): (SeriesSpan, SeriesId),
-    time: (i64, i64),
+    time: TimeSpan,
     ranges: &mut Vec<RowRange>,
 ) {
-    if span.max_time < time.0 || span.min_time > time.1 {
+    let series_time = TimeSpan::new(span.min_time, span.max_time);
+    if !series_time.overlaps(time) {
         return;
     }
-    if span.min_time >= time.0 && span.max_time <= time.1 {
+    if time.covers(series_time) {
         ranges.push(RowRange {
             series,
             first_row: span.first_row,
             rows: span.rows,
-            times: Some((span.min_time, span.max_time)),
+            times: Some(series_time),
         });
     } else if let Some((rows, times)) = footer.intervals.rows_in(&span, time) {
         if !rows.is_empty() {
@@ -98,12 +100,12 @@ fn push_pages(
     footer: &Footer,
     span: SeriesSpan,
     series: SeriesId,
-    time: (i64, i64),
+    time: TimeSpan,
     ranges: &mut Vec<RowRange>,
 ) {
     let previous_len = ranges.len();
     for (page, rows) in footer.pages_in_span(span) {
-        if page.max_time < time.0 || page.min_time > time.1 {
+        if page.max_time < time.first || page.min_time > time.last {
             continue;
         }
         let first_row = page.first_row.max(span.first_row);
@@ -140,7 +142,7 @@ pub fn read_rows(
     entry: &FileEntry,
     footer: &Footer,
     columns: &[(ColumnId, String)],
-    (ranges, time): (&[RowRange], (i64, i64)),
+    (ranges, time): (&[RowRange], TimeSpan),
     mode: ReadMode,
 ) -> Result<Rows> {
     let mut scratch = PageBuffers::acquire();
@@ -174,7 +176,7 @@ impl FileReader<'_> {
         entry: &FileEntry,
         projection: &[(ColumnId, String)],
         ranges: &[RowRange],
-        time: (i64, i64),
+        time: TimeSpan,
     ) -> Result<Rows> {
         let (ranges, times) = self.narrow_to_time_range(ranges, time)?;
         let mut series = Vec::with_capacity(times.len());
@@ -217,7 +219,7 @@ impl FileReader<'_> {
     fn narrow_to_time_range(
         &mut self,
         ranges: &[RowRange],
-        time: (i64, i64),
+        time: TimeSpan,
     ) -> Result<(Vec<RowRange>, Vec<i64>)> {
         let needs_time_column = |range: &&RowRange| !self.has_footer_times(range);
         let irregular_ranges: Vec<RowRange> =
@@ -235,8 +237,8 @@ impl FileReader<'_> {
                 stored_times = rest;
             }
             // The rows belong to one series, so their times are ascending.
-            let from = times[start..].partition_point(|row_time| *row_time < time.0);
-            let to = times[start..].partition_point(|row_time| *row_time <= time.1);
+            let from = times[start..].partition_point(|row_time| *row_time < time.first);
+            let to = times[start..].partition_point(|row_time| *row_time <= time.last);
             times.truncate(start + to);
             times.drain(start..start + from);
             if from < to {
@@ -374,7 +376,7 @@ impl FileReader<'_> {
 
 /// The time of a single row, if the row is known to be in the time range of the query.
 fn single_time(range: &RowRange) -> Option<i64> {
-    let (first, last) = range.times?;
+    let TimeSpan { first, last } = range.times?;
     (range.rows == 1 && first == last).then_some(first)
 }
 

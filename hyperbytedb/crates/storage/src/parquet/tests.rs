@@ -33,6 +33,7 @@ use crate::parquet::read::ReadMode;
 use crate::rows::{Column, Rows, Versions};
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex, encode_key};
+use crate::time_span::TimeSpan;
 
 /// The properties of a test's values.
 #[derive(Debug, Clone, Copy)]
@@ -201,9 +202,9 @@ fn check_native_reader(
         let mut bounds = [(); 2].map(|()| rng.below_u64(last as u64 + 20) as i64);
         bounds.sort_unstable();
         let time = if round == 0 {
-            (i64::MIN, i64::MAX)
+            TimeSpan::ALL
         } else {
-            (bounds[0], bounds[1])
+            TimeSpan::new(bounds[0], bounds[1])
         };
         let selection: SeriesSet = index.ids().filter(|_| rng.below_u64(3) > 0).collect();
         let selection = (round % 2 == 1).then_some(selection);
@@ -236,8 +237,8 @@ fn check_native_reader(
         let indices: Vec<u32> = (0..rows.len() as u32)
             .filter(|row| {
                 let (series, row_time) = (rows.series[*row as usize], rows.times[*row as usize]);
-                time.0 <= row_time
-                    && row_time <= time.1
+                time.first <= row_time
+                    && row_time <= time.last
                     && selection.as_ref().is_none_or(|set| set.contains(series))
             })
             .collect();
@@ -338,7 +339,7 @@ proptest! {
         std::fs::write(&path, bytes).unwrap();
         let projection: Vec<(u32, String)> = (0..4).map(|column| (column, format!("f{column}"))).collect();
         if let Ok(footer) = data.footer(&entry) {
-            let time = (i64::MIN, i64::MAX);
+            let time = TimeSpan::ALL;
             let ranges = select_rows(&footer, time, &index, None);
             let _ = data.read(&entry, &footer, &projection, (&ranges, time), ReadMode::Uncached);
         }
@@ -394,7 +395,7 @@ fn failed_remote_read_is_not_corruption() {
         let data = data.with_remote(Some(Arc::new(remote))).unwrap();
         data.evict(&entry).unwrap();
         let result = data.footer(&entry).and_then(|footer| {
-            let time = (i64::MIN, i64::MAX);
+            let time = TimeSpan::ALL;
             let ranges = select_rows(&footer, time, &index, None);
             // The library reads the last of these columns.
             let projection = [(3, "f3".to_string()), (4, "f4".to_string())];

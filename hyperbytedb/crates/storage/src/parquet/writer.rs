@@ -28,6 +28,7 @@ use crate::error::{Result, StorageError};
 use crate::files::{ChecksumWriter, LocalStore, PendingFile};
 use crate::rows::{ColumnId, Rows, arrow_type};
 use crate::series::{SeriesId, tag_pairs};
+use crate::time_span::TimeSpan;
 
 /// The description of a new file.
 pub struct FileSpec {
@@ -179,7 +180,7 @@ pub struct FileWriter {
 struct FileSummary {
     rows: u64,
     series: u64,
-    times: Option<(i64, i64)>,
+    times: Option<TimeSpan>,
     versions: Option<(Version, Version)>,
     /// Fields with a value.
     fields: HashSet<ColumnId>,
@@ -265,9 +266,8 @@ impl FileWriter {
         }
         let summary = &mut self.summary;
         summary.rows += rows.len() as u64;
-        if let Some((min, max)) = rows.time_bounds() {
-            let (low, high) = summary.times.unwrap_or((min, max));
-            summary.times = Some((low.min(min), high.max(max)));
+        if let Some(time) = rows.time_bounds() {
+            summary.times = Some(summary.times.unwrap_or(time).hull(time));
             let (min, max) = rows.version_bounds();
             let (low, high) = summary.versions.unwrap_or((min, max));
             summary.versions = Some((low.min(min), high.max(max)));
@@ -420,7 +420,7 @@ fn column_roles_json(spec: &FileSpec, summary: &FileSummary) -> Result<String> {
 }
 
 fn build_entry(spec: FileSpec, summary: FileSummary, bytes: u64) -> FileEntry {
-    let (min_time, max_time) = summary.times.unwrap_or_default();
+    let (min_time, max_time) = summary.times.map_or((0, 0), Into::into);
     let (min_version, max_version) = summary.versions.unwrap_or_default();
     let tags = spec.tags.into_iter();
     let tags: Vec<TagColumn> = tags.filter(|tag| summary.tags.contains(&tag.key)).collect();

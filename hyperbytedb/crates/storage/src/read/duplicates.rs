@@ -10,6 +10,7 @@ use crate::parquet::read::ReadMode;
 use crate::read::view::ReadView;
 use crate::series::SeriesId;
 use crate::table::overlaps::{Overlap, SourceId};
+use crate::time_span::TimeSpan;
 
 /// The maximum number of rows that one reader examines; it cannot be cancelled meanwhile.
 const MAX_EXAMINED_ROWS: u64 = 32_000_000;
@@ -18,7 +19,7 @@ impl ReadView {
     /// Removes the windows in which an earlier reader found no duplicate points.
     pub fn skip_duplicate_free_overlaps(&mut self) {
         let has_duplicates =
-            |time: &(i64, i64)| self.table.overlaps.has_duplicates(&self.overlap(*time));
+            |time: &TimeSpan| self.table.overlaps.has_duplicates(&self.overlap(*time));
         let remaining = self
             .overlaps
             .iter()
@@ -56,7 +57,7 @@ impl ReadView {
         Ok(())
     }
 
-    fn overlap(&self, time: (i64, i64)) -> Overlap {
+    fn overlap(&self, time: TimeSpan) -> Overlap {
         let files = self.files_within(time).map(|file| SourceId::File(file.id));
         let runs = self.runs_within(time).map(|run| SourceId::Run(run.id));
         let mut sources: Vec<SourceId> = files.chain(runs).collect();
@@ -64,7 +65,7 @@ impl ReadView {
         Overlap { time, sources }
     }
 
-    fn has_duplicates(&self, time: (i64, i64)) -> Result<bool> {
+    fn has_duplicates(&self, time: TimeSpan) -> Result<bool> {
         for slice in self.split_windows(&[time]) {
             long_work::yield_if_due();
             let files = self.read_files(slice, &[], ReadMode::ValuesOnly)?;

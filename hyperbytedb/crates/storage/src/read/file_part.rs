@@ -11,6 +11,7 @@ use crate::read::view::ReadView;
 use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
+use crate::time_span::TimeSpan;
 
 /// Tells which rows of a file have a value of a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,13 +124,15 @@ impl FilePart {
             match selected.last_mut() {
                 Some(last) if last.series == range.series && last.first_row + last.rows == row => {
                     last.rows += 1;
-                    last.times = last.times.map(|(first, _)| (first, times[position]));
+                    last.times = last
+                        .times
+                        .map(|span| TimeSpan::new(span.first, times[position]));
                 }
                 _ => selected.push(RowRange {
                     series: range.series,
                     first_row: row,
                     rows: 1,
-                    times: Some((times[position], times[position])),
+                    times: Some(TimeSpan::new(times[position], times[position])),
                 }),
             }
         }
@@ -149,17 +152,14 @@ impl FilePart {
     #[must_use]
     pub fn split_countable(
         &self,
-        windows: &[(i64, i64)],
+        windows: &[TimeSpan],
     ) -> (Vec<(SeriesId, u64)>, Option<FilePart>) {
         let mut counts = Vec::new();
         let mut rest: Option<FilePart> = None;
-        let overlaps_window = |first: i64, last: i64| {
-            let overlaps = |(from, to): &(i64, i64)| *from <= last && first <= *to;
-            windows.iter().any(overlaps)
-        };
+        let overlaps_window = |time| windows.iter().any(|window| window.overlaps(time));
         for range in &self.ranges {
             match (range.times, &mut rest) {
-                (Some((first, last)), _) if !overlaps_window(first, last) => {
+                (Some(time), _) if !overlaps_window(time) => {
                     counts.push((range.series, range.rows));
                 }
                 (_, Some(rest)) => rest.push(*range),
@@ -174,8 +174,8 @@ impl FilePart {
 fn first_or_last_rows(range: &RowRange, from_end: bool, rows: u64) -> RowRange {
     let times = match (range.times, from_end) {
         (times, _) if rows == range.rows => times,
-        (Some((_, time)), true) if rows == 1 => Some((time, time)),
-        (Some((time, _)), false) if rows == 1 => Some((time, time)),
+        (Some(span), true) if rows == 1 => Some(TimeSpan::new(span.last, span.last)),
+        (Some(span), false) if rows == 1 => Some(TimeSpan::new(span.first, span.first)),
         _ => None,
     };
     let skipped = if from_end { range.rows - rows } else { 0 };

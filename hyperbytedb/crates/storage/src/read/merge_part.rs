@@ -16,6 +16,7 @@ use crate::rows::merge::{MergeOptions, merge};
 use crate::rows::{ColumnId, Rows, push_range};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
+use crate::time_span::TimeSpan;
 
 /// The maximum number of rows of one series, since a series is read as a whole.
 const MAX_SERIES_ROWS: u64 = 1 << 20;
@@ -28,7 +29,7 @@ pub struct MergePart {
     files: Vec<FilePart>,
     /// The series of `files`. Rows of runs within the windows are merged with the rows of the files.
     series: SeriesSet,
-    windows: Vec<(i64, i64)>,
+    windows: Vec<TimeSpan>,
     /// The number of rows in the files.
     pub rows: u64,
 }
@@ -41,7 +42,7 @@ pub struct ReadPlan {
     /// Files that are read on their own, outside of the windows.
     pub files: Vec<Arc<FileHandle>>,
     /// Windows that are merged on their own.
-    pub windows: Vec<(i64, i64)>,
+    pub windows: Vec<TimeSpan>,
     /// The approximate number of rows of runs that are merged with those of `parts`.
     pub run_rows: u64,
 }
@@ -49,7 +50,7 @@ pub struct ReadPlan {
 /// Consecutive windows, and all files that overlap one of them.
 #[derive(Default)]
 struct OverlapGroup {
-    windows: Vec<(i64, i64)>,
+    windows: Vec<TimeSpan>,
     files: Vec<Arc<FileHandle>>,
 }
 
@@ -65,7 +66,7 @@ impl ReadView {
     /// Returns true if all rows of a source are merged, since one window covers its times.
     #[must_use]
     pub fn is_merged(&self, min_time: i64, max_time: i64) -> bool {
-        let covers = |(from, to): &(i64, i64)| *from <= min_time && max_time <= *to;
+        let covers = |window: &TimeSpan| window.covers(TimeSpan::new(min_time, max_time));
         self.windows.iter().any(covers)
     }
 
@@ -108,10 +109,10 @@ impl ReadView {
         for file in &self.files {
             let from = self
                 .windows
-                .partition_point(|window| window.1 < file.min_time);
+                .partition_point(|window| window.last < file.min_time);
             let to = self
                 .windows
-                .partition_point(|window| window.0 <= file.max_time);
+                .partition_point(|window| window.first <= file.max_time);
             if from < to {
                 overlapping.push((from, to, file));
             } else {
@@ -211,7 +212,7 @@ impl ReadView {
     }
 
     /// The approximate number of rows of runs within a slice of time.
-    pub(crate) fn estimate_runs_rows(&self, slice: (i64, i64)) -> u64 {
+    pub(crate) fn estimate_runs_rows(&self, slice: TimeSpan) -> u64 {
         let runs = self.runs.iter();
         runs.map(|run| self.estimate_run_rows(run, slice)).sum()
     }
@@ -276,7 +277,7 @@ impl ReadView {
 fn build_merge_part(
     entries: &[FileRowRange],
     files: &[Arc<FileHandle>],
-    windows: &[(i64, i64)],
+    windows: &[TimeSpan],
 ) -> MergePart {
     let mut by_row: Vec<&FileRowRange> = entries.iter().collect();
     by_row.sort_unstable_by_key(|entry| (entry.file, entry.range.first_row));
@@ -297,13 +298,15 @@ fn build_merge_part(
     }
 }
 
-fn overlaps_any_window(windows: &[(i64, i64)], min_time: i64, max_time: i64) -> bool {
-    let from = windows.partition_point(|window| window.1 < min_time);
-    windows.get(from).is_some_and(|window| window.0 <= max_time)
+fn overlaps_any_window(windows: &[TimeSpan], min_time: i64, max_time: i64) -> bool {
+    let from = windows.partition_point(|window| window.last < min_time);
+    windows
+        .get(from)
+        .is_some_and(|window| window.first <= max_time)
 }
 
 /// The rows whose times are in one of the ranges of time.
-fn ranges_within(rows: &Rows, times: &[(i64, i64)]) -> Vec<std::ops::Range<usize>> {
+fn ranges_within(rows: &Rows, times: &[TimeSpan]) -> Vec<std::ops::Range<usize>> {
     let mut ranges = Vec::new();
     for series_rows in iter_series_rows(rows) {
         series_rows.visit_time_ranges(rows, times, &mut |range| push_range(&mut ranges, range));

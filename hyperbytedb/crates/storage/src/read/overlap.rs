@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
 use crate::table::tombstone::ResolvedTombstone;
+use crate::time_span::TimeSpan;
 
 /// The maximum number of windows; further ones are joined.
 const MAX_WINDOWS: usize = 16;
@@ -13,11 +14,11 @@ const MAX_WINDOWS: usize = 16;
 pub fn source_overlaps(
     files: &[Arc<FileHandle>],
     runs: &[SortedRun],
-    time: (i64, i64),
-) -> Vec<(i64, i64)> {
-    let file_ranges = files.iter().map(|file| (file.min_time, file.max_time));
-    let run_ranges = runs.iter().map(|run| (run.min_time, run.max_time));
-    let sources: Vec<(i64, i64)> = file_ranges.chain(run_ranges).collect();
+    time: TimeSpan,
+) -> Vec<TimeSpan> {
+    let file_ranges = files.iter().map(|file| file.time_span());
+    let run_ranges = runs.iter().map(|run| run.time_span());
+    let sources: Vec<TimeSpan> = file_ranges.chain(run_ranges).collect();
     clip_and_join(overlaps(&sources), time)
 }
 
@@ -26,10 +27,10 @@ pub fn merge_windows<'a>(
     tombstones: impl Iterator<Item = &'a ResolvedTombstone>,
     files: &[Arc<FileHandle>],
     runs: &[SortedRun],
-    extra_windows: impl Iterator<Item = (i64, i64)>,
-    time: (i64, i64),
-) -> Vec<(i64, i64)> {
-    let mut windows: Vec<(i64, i64)> = extra_windows.collect();
+    extra_windows: impl Iterator<Item = TimeSpan>,
+    time: TimeSpan,
+) -> Vec<TimeSpan> {
+    let mut windows: Vec<TimeSpan> = extra_windows.collect();
     for resolved in tombstones {
         // Readers leave out columns of fields that were dropped after everything in a file.
         let drops_whole_column = |file: &FileHandle| {
@@ -39,71 +40,74 @@ pub fn merge_windows<'a>(
         let file_ranges = files.iter();
         let file_ranges =
             file_ranges.filter(|file| resolved.applies_to_file(file) && !drops_whole_column(file));
-        let file_ranges = file_ranges.map(|file| (file.min_time, file.max_time));
+        let file_ranges = file_ranges.map(|file| file.time_span());
         let run_ranges = runs.iter().filter(|run| resolved.applies_to_run(run));
-        let run_ranges = run_ranges.map(|run| (run.min_time, run.max_time));
+        let run_ranges = run_ranges.map(|run| run.time_span());
         let tombstone = &resolved.definition.tombstone;
-        for (min, max) in file_ranges.chain(run_ranges) {
-            windows.push((tombstone.min_time.max(min), tombstone.max_time.min(max)));
+        for source in file_ranges.chain(run_ranges) {
+            windows.push(tombstone.time_span().intersect(source));
         }
     }
     clip_and_join(windows, time)
 }
 
 /// The parts of windows within a range of time, joined.
-fn clip_and_join(windows: Vec<(i64, i64)>, time: (i64, i64)) -> Vec<(i64, i64)> {
+fn clip_and_join(windows: Vec<TimeSpan>, time: TimeSpan) -> Vec<TimeSpan> {
     let clipped = windows
         .into_iter()
-        .map(|(from, to)| (from.max(time.0), to.min(time.1)))
-        .filter(|(from, to)| from <= to);
+        .map(|window| window.intersect(time))
+        .filter(|window| !window.is_empty());
     join(clipped.collect())
 }
 
 /// The times that at least two of the ranges contain.
-fn overlaps(sources: &[(i64, i64)]) -> Vec<(i64, i64)> {
+fn overlaps(sources: &[TimeSpan]) -> Vec<TimeSpan> {
     let mut sorted = sources.to_vec();
     sorted.sort_unstable();
     let mut windows = Vec::new();
     let mut max_end = i64::MIN;
-    for (index, (min, max)) in sorted.into_iter().enumerate() {
-        if index > 0 && min <= max_end {
-            windows.push((min, max.min(max_end)));
+    for (index, TimeSpan { first, last }) in sorted.into_iter().enumerate() {
+        if index > 0 && first <= max_end {
+            windows.push(TimeSpan::new(first, last.min(max_end)));
         }
-        max_end = if index == 0 { max } else { max_end.max(max) };
+        max_end = if index == 0 { last } else { max_end.max(last) };
     }
     windows
 }
 
 /// Sorted and disjoint ranges, at most [`MAX_WINDOWS`] of them.
-fn join(mut windows: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
+fn join(mut windows: Vec<TimeSpan>) -> Vec<TimeSpan> {
     windows.sort_unstable();
-    let mut joined: Vec<(i64, i64)> = Vec::new();
-    for (from, to) in windows {
+    let mut joined: Vec<TimeSpan> = Vec::new();
+    for window in windows {
         match joined.last_mut() {
-            Some(last) if from <= last.1.saturating_add(1) => last.1 = last.1.max(to),
-            _ => joined.push((from, to)),
+            Some(previous) if window.first <= previous.last.saturating_add(1) => {
+                previous.last = previous.last.max(window.last);
+            }
+            _ => joined.push(window),
         }
     }
     while joined.len() > MAX_WINDOWS {
-        let gap = |index: usize| i128::from(joined[index + 1].0) - i128::from(joined[index].1);
+        let gap =
+            |index: usize| i128::from(joined[index + 1].first) - i128::from(joined[index].last);
         let nearest = (0..joined.len() - 1)
             .min_by_key(|index| gap(*index))
             .unwrap_or(0);
-        joined[nearest].1 = joined[nearest + 1].1;
+        joined[nearest].last = joined[nearest + 1].last;
         joined.remove(nearest + 1);
     }
     joined
 }
 
 /// Splits a range of time into slices of equal length; the last one may be shorter.
-pub fn even_slices((low, high): (i64, i64), count: u64) -> Vec<(i64, i64)> {
-    let span = i128::from(high) - i128::from(low) + 1;
+pub fn even_slices(time: TimeSpan, count: u64) -> Vec<TimeSpan> {
+    let span = i128::from(time.last) - i128::from(time.first) + 1;
     let step = (span / i128::from(count.max(1))).max(1);
     let mut slices = Vec::new();
-    let mut from = i128::from(low);
-    while from <= i128::from(high) {
-        let to = (from + step - 1).min(i128::from(high));
-        slices.push((from as i64, to as i64));
+    let mut from = i128::from(time.first);
+    while from <= i128::from(time.last) {
+        let to = (from + step - 1).min(i128::from(time.last));
+        slices.push(TimeSpan::new(from as i64, to as i64));
         from = to + 1;
     }
     slices
@@ -115,21 +119,24 @@ mod tests {
 
     #[test]
     fn overlaps_cover_only_shared_time_ranges() {
-        assert!(overlaps(&[(0, 9), (10, 19)]).is_empty());
-        assert_eq!(overlaps(&[(0, 10), (10, 19)]), [(10, 10)]);
+        let span = TimeSpan::new;
+        assert!(overlaps(&[span(0, 9), span(10, 19)]).is_empty());
+        assert_eq!(overlaps(&[span(0, 10), span(10, 19)]), [span(10, 10)]);
         assert_eq!(
-            overlaps(&[(0, 100), (20, 30), (25, 40)]),
-            [(20, 30), (25, 40)]
+            overlaps(&[span(0, 100), span(20, 30), span(25, 40)]),
+            [span(20, 30), span(25, 40)]
         );
     }
 
     #[test]
     fn excess_windows_are_joined_without_losing_coverage() {
-        let windows: Vec<(i64, i64)> = (0..100).map(|i| (i * 10, i * 10 + i % 3)).collect();
+        let windows: Vec<TimeSpan> = (0..100)
+            .map(|i| TimeSpan::new(i * 10, i * 10 + i % 3))
+            .collect();
         let joined = join(windows.clone());
         assert!(joined.len() <= MAX_WINDOWS);
-        for (from, to) in windows {
-            assert!(joined.iter().any(|(a, b)| *a <= from && to <= *b));
+        for window in windows {
+            assert!(joined.iter().any(|span| span.covers(window)));
         }
     }
 }

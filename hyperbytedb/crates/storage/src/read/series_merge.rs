@@ -20,6 +20,7 @@ use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 use crate::table::tombstone::DatabaseTombstone;
+use crate::time_span::TimeSpan;
 
 #[cfg(test)]
 mod tests;
@@ -43,7 +44,7 @@ pub struct SeriesMergeSpec<'a> {
     /// The tombstones that may hide points of a source.
     pub tombstones: &'a [Arc<DatabaseTombstone>],
     /// Only rows within these bounds are read, both included.
-    pub time: (i64, i64),
+    pub time: TimeSpan,
     /// The approximate number of rows that are read at once.
     pub max_rows: u64,
     /// The approximate memory for these rows in bytes. A few rows are read in any case.
@@ -105,7 +106,7 @@ struct SplitSeries {
     key: Vec<u8>,
     spans: Vec<SourceSpan>,
     /// Slices of time with both ends included; the last one comes first.
-    slices: Vec<(i64, i64)>,
+    slices: Vec<TimeSpan>,
 }
 
 impl<'a> SeriesMerger<'a> {
@@ -210,22 +211,22 @@ impl<'a> SeriesMerger<'a> {
 
     /// Splits the times of a series along the bounds of its pages, into slices with about as many rows as are read at
     /// once.
-    fn slices(&self, spans: &[SourceSpan]) -> Vec<(i64, i64)> {
+    fn slices(&self, spans: &[SourceSpan]) -> Vec<TimeSpan> {
         let mut pages: Vec<(i64, u64)> = Vec::new();
         for entry in spans {
             self.sources[entry.source].add_pages(entry.span, &mut pages);
         }
         pages.sort_unstable();
-        let (mut from, to) = self.spec.time;
+        let (mut from, to) = (self.spec.time.first, self.spec.time.last);
         let (mut slices, mut rows) = (Vec::new(), 0);
         for (max_time, page_rows) in pages {
             rows += page_rows;
             if rows >= self.spec.max_rows && max_time >= from && max_time < to {
-                slices.push((from, max_time));
+                slices.push(TimeSpan::new(from, max_time));
                 (from, rows) = (max_time + 1, 0);
             }
         }
-        slices.push((from, to));
+        slices.push(TimeSpan::new(from, to));
         slices.reverse();
         slices
     }
@@ -234,7 +235,7 @@ impl<'a> SeriesMerger<'a> {
         &self,
         keys: &[Vec<u8>],
         spans: &[(SeriesId, SourceSpan)],
-        time: (i64, i64),
+        time: TimeSpan,
     ) -> Result<Rows> {
         let mut by_source: Vec<Vec<(SeriesId, SeriesSpan)>> = vec![Vec::new(); self.sources.len()];
         for (id, entry) in spans {
@@ -260,7 +261,7 @@ impl<'a> SeriesMerger<'a> {
 }
 
 /// Keys of series, the positions of their rows, and their range of time.
-type BatchPlan = (Vec<Vec<u8>>, Vec<(SeriesId, SourceSpan)>, (i64, i64));
+type BatchPlan = (Vec<Vec<u8>>, Vec<(SeriesId, SourceSpan)>, TimeSpan);
 
 impl<'a> MergeSource<'a> {
     fn from_file(spec: &SeriesMergeSpec<'a>, file: &'a FileEntry) -> Result<Self> {
@@ -376,7 +377,7 @@ impl<'a> MergeSource<'a> {
         &self,
         data: &DataFiles,
         series: &[(SeriesId, SeriesSpan)],
-        time: (i64, i64),
+        time: TimeSpan,
     ) -> Result<Rows> {
         match self {
             MergeSource::File {
@@ -398,8 +399,8 @@ impl<'a> MergeSource<'a> {
                 let rows_in_time = |(_, span): &(SeriesId, SeriesSpan)| {
                     let range = row_range(*span);
                     let times = &rows.times[range.clone()];
-                    let from = times.partition_point(|row_time| *row_time < time.0);
-                    let to = times.partition_point(|row_time| *row_time <= time.1);
+                    let from = times.partition_point(|row_time| *row_time < time.first);
+                    let to = times.partition_point(|row_time| *row_time <= time.last);
                     range.start + from..range.start + to.max(from)
                 };
                 let ranges: Vec<_> = series.iter().map(rows_in_time).collect();

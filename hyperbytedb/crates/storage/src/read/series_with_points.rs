@@ -19,6 +19,7 @@ use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, Tombstones};
+use crate::time_span::TimeSpan;
 
 /// The number of rows, and their approximate bytes in memory, that are read at once where fields were dropped.
 const BATCH_ROWS: u64 = 1 << 16;
@@ -32,7 +33,7 @@ pub(crate) struct PointSources<'a> {
     pub tombstones: &'a Tombstones,
     pub data: &'a DataFiles,
     /// Nanoseconds, both ends included.
-    pub time: (i64, i64),
+    pub time: TimeSpan,
 }
 
 impl PointSources<'_> {
@@ -60,7 +61,7 @@ impl PointSources<'_> {
     }
 
     fn overlaps(&self, min: i64, max: i64) -> bool {
-        min <= self.time.1 && max >= self.time.0
+        self.time.overlaps(TimeSpan::new(min, max))
     }
 
     /// Adds the wanted series that have a row in the time range.
@@ -86,8 +87,8 @@ impl PointSources<'_> {
     /// Returns true if one of the rows is in the time range and not deleted. The rows belong to one series and are
     /// sorted by time.
     fn has_visible_row(&self, rows: &Rows, id: SeriesId, from: usize, to: usize) -> bool {
-        let first = from + rows.times[from..to].partition_point(|time| *time < self.time.0);
-        let mut candidates = (first..to).take_while(|row| rows.times[*row] <= self.time.1);
+        let first = from + rows.times[from..to].partition_point(|time| *time < self.time.first);
+        let mut candidates = (first..to).take_while(|row| rows.times[*row] <= self.time.last);
         candidates.any(|row| {
             let time = rows.times[row];
             !self.tombstones.may_hide() || !self.tombstones.hides(id, time, rows.version(row))

@@ -25,6 +25,7 @@ use crate::rows::{ColumnId, Rows, push_range};
 use crate::series::tag_index::SeriesSet;
 use crate::table::Table;
 use crate::table::tombstone::Tombstones;
+use crate::time_span::TimeSpan;
 
 /// The approximate number of rows that one merge of a window reads at once.
 const MERGE_ROWS: u64 = 500_000;
@@ -41,27 +42,26 @@ pub struct ReadView {
     pub(crate) retyped: MultiTypeFields,
     pub tag_keys: Vec<String>,
     /// Both ends included; no point outside may be returned.
-    pub time: (i64, i64),
+    pub time: TimeSpan,
     pub files: Vec<Arc<FileHandle>>,
     pub runs: Vec<SortedRun>,
     /// Sorted and disjoint. Within these windows rows must come from [`ReadView::merged_rows`], outside of them from files
     /// and runs directly.
-    pub windows: Vec<(i64, i64)>,
+    pub windows: Vec<TimeSpan>,
     /// The part of the windows that is due to overlapping sources.
-    pub(crate) overlaps: Vec<(i64, i64)>,
+    pub(crate) overlaps: Vec<TimeSpan>,
     pub(crate) tombstones: Tombstones,
     selection: Option<SeriesSet>,
     pub(crate) data: Arc<DataFiles>,
 }
 
 impl ReadView {
-    pub(crate) fn new(table: Arc<Table>, time: (i64, i64), data: Arc<DataFiles>) -> Self {
+    pub(crate) fn new(table: Arc<Table>, time: TimeSpan, data: Arc<DataFiles>) -> Self {
         let inner = table.read();
-        let overlaps = |min: i64, max: i64| min <= time.1 && max >= time.0;
         let files: Vec<Arc<FileHandle>> = inner
             .files
             .iter()
-            .filter(|file| overlaps(file.min_time, file.max_time))
+            .filter(|file| file.time_span().overlaps(time))
             .cloned()
             .collect();
         let runs: Vec<SortedRun> = inner
@@ -69,7 +69,7 @@ impl ReadView {
             .runs()
             .iter()
             .chain(&inner.frozen)
-            .filter(|run| overlaps(run.min_time, run.max_time))
+            .filter(|run| run.time_span().overlaps(time))
             .cloned()
             .collect();
         let (columns, retyped) = inner.read_columns();
@@ -134,13 +134,13 @@ impl ReadView {
 
     /// The windows, split so that merging one slice takes bounded memory.
     #[must_use]
-    pub fn merge_slices(&self) -> Vec<(i64, i64)> {
+    pub fn merge_slices(&self) -> Vec<TimeSpan> {
         self.split_windows(&self.windows)
     }
 
     /// As [`ReadView::merge_slices`], for some of the windows.
     #[must_use]
-    pub fn split_windows(&self, windows: &[(i64, i64)]) -> Vec<(i64, i64)> {
+    pub fn split_windows(&self, windows: &[TimeSpan]) -> Vec<TimeSpan> {
         let windows = windows.iter();
         windows
             .flat_map(|window| self.split_window(*window))
@@ -155,7 +155,7 @@ impl ReadView {
     }
 
     /// Splits a window so that no slice has too many rows, as far as the sources' bounds tell.
-    fn split_window(&self, window: (i64, i64)) -> Vec<(i64, i64)> {
+    fn split_window(&self, window: TimeSpan) -> Vec<TimeSpan> {
         let (bounds, rows) = self.extent(window);
         bounds.map_or(Vec::new(), |bounds| {
             even_slices(bounds, rows / MERGE_ROWS + 1)
@@ -163,28 +163,25 @@ impl ReadView {
     }
 
     /// The range of time in which a window has rows, and their number, as far as the sources' bounds tell.
-    pub(crate) fn extent(&self, window: (i64, i64)) -> (Option<(i64, i64)>, u64) {
-        let files = self
-            .files
-            .iter()
-            .map(|file| (file.min_time, file.max_time, file.rows));
+    pub(crate) fn extent(&self, window: TimeSpan) -> (Option<TimeSpan>, u64) {
+        let files = self.files.iter().map(|file| (file.time_span(), file.rows));
         let runs = self
             .runs
             .iter()
-            .map(|run| (run.min_time, run.max_time, run.rows.len() as u64));
+            .map(|run| (run.time_span(), run.rows.len() as u64));
         let (mut low, mut high, mut rows) = (i64::MAX, i64::MIN, 0_u64);
-        for (min, max, count) in files.chain(runs) {
-            let (from, to) = (min.max(window.0), max.min(window.1));
-            if from > to {
+        for (source, count) in files.chain(runs) {
+            let shared = source.intersect(window);
+            if shared.is_empty() {
                 continue;
             }
-            low = low.min(from);
-            high = high.max(to);
-            let length = |from: i64, to: i64| (i128::from(to) - i128::from(from)) as f64;
-            let fraction = length(from, to) / length(min, max).max(1.0);
+            low = low.min(shared.first);
+            high = high.max(shared.last);
+            let length = |span: TimeSpan| (i128::from(span.last) - i128::from(span.first)) as f64;
+            let fraction = length(shared) / length(source).max(1.0);
             rows += (count as f64 * fraction.clamp(0.0, 1.0)) as u64 + 1;
         }
-        ((low <= high).then_some((low, high)), rows)
+        ((low <= high).then_some(TimeSpan::new(low, high)), rows)
     }
 
     /// The approximate number of rows of all series in the view, as far as the sources' bounds tell.
@@ -195,7 +192,7 @@ impl ReadView {
 
     /// The times at which the view has rows, split into `count` slices of equal length.
     #[must_use]
-    pub fn split_time_range(&self, count: u64) -> Vec<(i64, i64)> {
+    pub fn split_time_range(&self, count: u64) -> Vec<TimeSpan> {
         let (bounds, _) = self.extent(self.time);
         bounds.map_or(Vec::new(), |bounds| even_slices(bounds, count))
     }
@@ -204,7 +201,7 @@ impl ReadView {
     ///
     /// # Errors
     /// When a file is missing or damaged.
-    pub fn merge_slice(&self, slice: (i64, i64), columns: &[ColumnId]) -> Result<Rows> {
+    pub fn merge_slice(&self, slice: TimeSpan, columns: &[ColumnId]) -> Result<Rows> {
         let requested = columns;
         let columns = &self.retyped.source_columns(requested);
         let mut owned = self.read_files(slice, columns, ReadMode::WithVersions)?;
@@ -228,7 +225,7 @@ impl ReadView {
     /// The rows of each file within a slice, with some stored columns.
     pub(crate) fn read_files(
         &self,
-        slice: (i64, i64),
+        slice: TimeSpan,
         columns: &[ColumnId],
         mode: ReadMode,
     ) -> Result<Vec<Rows>> {
@@ -241,19 +238,16 @@ impl ReadView {
         results.collect()
     }
 
-    pub(crate) fn files_within(
-        &self,
-        (from, to): (i64, i64),
-    ) -> impl Iterator<Item = &Arc<FileHandle>> {
+    pub(crate) fn files_within(&self, time: TimeSpan) -> impl Iterator<Item = &Arc<FileHandle>> {
         self.files
             .iter()
-            .filter(move |file| file.min_time <= to && file.max_time >= from)
+            .filter(move |file| file.time_span().overlaps(time))
     }
 
-    pub(crate) fn runs_within(&self, (from, to): (i64, i64)) -> impl Iterator<Item = &SortedRun> {
+    pub(crate) fn runs_within(&self, time: TimeSpan) -> impl Iterator<Item = &SortedRun> {
         self.runs
             .iter()
-            .filter(move |run| run.min_time <= to && run.max_time >= from)
+            .filter(move |run| run.time_span().overlaps(time))
     }
 
     /// A file's footer, and the positions of the selected series' rows within a time range. The table's lock is held
@@ -261,7 +255,7 @@ impl ReadView {
     pub(crate) fn rows_in_file(
         &self,
         file: &FileEntry,
-        time: (i64, i64),
+        time: TimeSpan,
     ) -> Result<(Arc<Footer>, Vec<RowRange>)> {
         let footer = self.data.footer(file)?;
         let rows = select_rows(&footer, time, &self.table.read().series, self.selection());
@@ -345,7 +339,7 @@ impl ReadView {
     }
 
     /// Narrows the windows to some of the overlaps.
-    pub(crate) fn set_overlaps(&mut self, overlaps: Vec<(i64, i64)>) {
+    pub(crate) fn set_overlaps(&mut self, overlaps: Vec<TimeSpan>) {
         if overlaps != self.overlaps {
             self.overlaps = overlaps;
             self.windows = self.find_windows(&[]);
@@ -370,7 +364,7 @@ impl ReadView {
 
     /// The times in which sources overlap, a tombstone hides points of the selected series, or values need a cast: all
     /// in memory, which is otherwise read in place, and those of `cast_in_files`.
-    fn find_windows(&self, cast_in_files: &[ColumnId]) -> Vec<(i64, i64)> {
+    fn find_windows(&self, cast_in_files: &[ColumnId]) -> Vec<TimeSpan> {
         let selection = self.selection.as_ref();
         let is_selected =
             |matched: &SeriesSet| selection.is_none_or(|series| !matched.is_disjoint(series));
@@ -389,12 +383,12 @@ impl ReadView {
             .runs
             .iter()
             .filter(needs_cast)
-            .map(|run| (run.min_time, run.max_time));
+            .map(|run| run.time_span());
         let files = self
             .files
             .iter()
             .filter(|file| self.needs_cast(file, cast_in_files));
-        let cast = runs.chain(files.map(|file| (file.min_time, file.max_time)));
+        let cast = runs.chain(files.map(|file| file.time_span()));
         merge_windows(
             tombstones,
             &self.files,
@@ -413,12 +407,7 @@ impl ReadView {
     /// The selected rows of a run within a range of time, with the given columns; `None` if these are all rows, which
     /// need no copy.
     #[must_use]
-    pub fn slice_run(
-        &self,
-        run: &SortedRun,
-        time: (i64, i64),
-        columns: &[ColumnId],
-    ) -> Option<Rows> {
+    pub fn slice_run(&self, run: &SortedRun, time: TimeSpan, columns: &[ColumnId]) -> Option<Rows> {
         let ranges = self.run_row_ranges(run, time)?;
         Some(run.rows.take_ranges(&ranges, Some(columns)))
     }
@@ -439,28 +428,28 @@ impl ReadView {
 
     /// The times of the view that are in none of its windows.
     #[must_use]
-    pub fn unmerged_ranges(&self) -> Vec<(i64, i64)> {
+    pub fn unmerged_ranges(&self) -> Vec<TimeSpan> {
         let mut outside = Vec::with_capacity(self.windows.len() + 1);
-        let mut from = Some(self.time.0);
-        for (first, last) in &self.windows {
+        let mut from = Some(self.time.first);
+        for window in &self.windows {
             if let Some(from) = from
-                && from < *first
+                && from < window.first
             {
-                outside.push((from, first - 1));
+                outside.push(TimeSpan::new(from, window.first - 1));
             }
-            from = last.checked_add(1);
+            from = window.last.checked_add(1);
         }
         if let Some(from) = from
-            && from <= self.time.1
+            && from <= self.time.last
         {
-            outside.push((from, self.time.1));
+            outside.push(TimeSpan::new(from, self.time.last));
         }
         outside
     }
 
     /// The approximate number of rows that are merged for a slice.
     #[must_use]
-    pub fn estimate_slice_rows(&self, slice: (i64, i64)) -> u64 {
+    pub fn estimate_slice_rows(&self, slice: TimeSpan) -> u64 {
         let selected = self.selection.as_ref().map(SeriesSet::len);
         let file_rows = |file: &Arc<FileHandle>| match selected {
             Some(selected) if selected < file.series => file.rows / file.series * selected,
@@ -470,8 +459,8 @@ impl ReadView {
     }
 
     /// The approximate number of rows of a run within a slice of time.
-    pub(crate) fn estimate_run_rows(&self, run: &SortedRun, slice: (i64, i64)) -> u64 {
-        if slice.1 < run.min_time || slice.0 > run.max_time {
+    pub(crate) fn estimate_run_rows(&self, run: &SortedRun, slice: TimeSpan) -> u64 {
+        if !slice.overlaps(run.time_span()) {
             return 0;
         }
         match &self.selection {
@@ -487,8 +476,8 @@ impl ReadView {
     }
 
     /// The positions of these rows; `None` if these are all rows.
-    fn run_row_ranges(&self, run: &SortedRun, time: (i64, i64)) -> Option<Vec<Range<usize>>> {
-        let is_contained = time.0 <= run.min_time && run.max_time <= time.1;
+    fn run_row_ranges(&self, run: &SortedRun, time: TimeSpan) -> Option<Vec<Range<usize>>> {
+        let is_contained = time.covers(run.time_span());
         if is_contained && self.selection.is_none() {
             return None;
         }
@@ -528,9 +517,9 @@ impl ReadView {
     }
 }
 /// The approximate number of rows of a run within a slice of time, assuming that they are spread evenly.
-fn prorated_rows(run: &SortedRun, slice: (i64, i64)) -> u64 {
-    let length = |(from, to): (i64, i64)| i128::from(to) - i128::from(from) + 1;
-    let overlap = length((slice.0.max(run.min_time), slice.1.min(run.max_time)));
-    let rows = run.rows.len() as i128 * overlap.max(0) / length((run.min_time, run.max_time));
+fn prorated_rows(run: &SortedRun, slice: TimeSpan) -> u64 {
+    let length = |span: TimeSpan| i128::from(span.last) - i128::from(span.first) + 1;
+    let overlap = length(slice.intersect(run.time_span()));
+    let rows = run.rows.len() as i128 * overlap.max(0) / length(run.time_span());
     rows.clamp(1, run.rows.len() as i128) as u64
 }

@@ -17,6 +17,7 @@ use crate::clock::Version;
 use crate::long_work;
 use crate::rows::{Column, ColumnId, Rows, Versions};
 use crate::series::SeriesId;
+use crate::time_span::TimeSpan;
 
 /// The tombstones of one measurement, resolved against its series.
 pub trait TombstoneFilter {
@@ -51,7 +52,7 @@ pub struct MergeOptions<'a> {
     /// Only these columns (sorted); all if absent.
     pub columns: Option<&'a [ColumnId]>,
     /// Only rows in these bounds, both included.
-    pub time: (i64, i64),
+    pub time: TimeSpan,
     pub tombstones: &'a dyn TombstoneFilter,
 }
 
@@ -60,7 +61,7 @@ impl Default for MergeOptions<'_> {
         Self {
             ranks: None,
             columns: None,
-            time: (i64::MIN, i64::MAX),
+            time: TimeSpan::ALL,
             tombstones: &NoTombstones,
         }
     }
@@ -107,7 +108,7 @@ fn sorted_row_refs(sources: &[&Rows], options: &MergeOptions<'_>) -> Vec<RowRef>
     for (source, rows) in sources.iter().enumerate() {
         for row in 0..rows.len() {
             let (series, time) = (rows.series[row], rows.times[row]);
-            if time < options.time.0 || time > options.time.1 {
+            if !options.time.contains(time) {
                 continue;
             }
             let version = rows.version(row);

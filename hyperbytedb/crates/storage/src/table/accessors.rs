@@ -12,6 +12,7 @@ use crate::series::filter::SeriesFilter;
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
 use crate::table::Table;
+use crate::time_span::TimeSpan;
 
 /// The maximum number of shard groups that a file may cover without a gap; most files cover about a day.
 const MAX_GROUPS_PER_SPAN: usize = 10_000;
@@ -122,7 +123,7 @@ impl Table {
     /// The fields that may have a value in a range of time (both ends included), each with the type in which it is read
     /// there; sorted.
     #[must_use]
-    pub fn fields_in(&self, time: (i64, i64)) -> Vec<(String, FieldType)> {
+    pub fn fields_in(&self, time: TimeSpan) -> Vec<(String, FieldType)> {
         let inner = self.read();
         let mut fields: BTreeMap<String, FieldType> = BTreeMap::new();
         for column in inner.columns_within(time) {
@@ -139,23 +140,23 @@ impl Table {
         let group_at = |time| shard_group(time, duration);
         let mut starts = BTreeSet::new();
         let inner = self.read();
-        for (from, to) in inner.files.iter().flat_map(|file| file.times()) {
-            let mut time = from;
+        for span in inner.files.iter().flat_map(|file| file.times()) {
+            let mut time = span.first;
             for _ in 0..MAX_GROUPS_PER_SPAN {
-                let (start, end) = group_at(time);
-                starts.insert(start);
-                if end >= to {
+                let group = group_at(time);
+                starts.insert(group.first);
+                if group.last >= span.last {
                     break;
                 }
-                time = end + 1;
+                time = group.last + 1;
             }
         }
         for run in inner.memtable.runs().iter().chain(&inner.frozen) {
-            let (start, end) = group_at(run.min_time);
-            starts.insert(start);
-            if end < run.max_time {
+            let group = group_at(run.min_time);
+            starts.insert(group.first);
+            if group.last < run.max_time {
                 let times = run.rows.times.iter();
-                starts.extend(times.map(|time| group_at(*time).0));
+                starts.extend(times.map(|time| group_at(*time).first));
             }
         }
         starts
@@ -168,9 +169,9 @@ impl Table {
         let inner = self.read();
         let in_files = inner.files.iter().flat_map(|file| file.times());
         let runs = inner.memtable.runs().iter().chain(&inner.frozen);
-        let in_memory = runs.map(|run| (run.min_time, run.max_time));
-        let later = in_files.chain(in_memory).filter(|(_, to)| *to >= time);
-        later.map(|(from, _)| from.max(time)).min()
+        let in_memory = runs.map(|run| run.time_span());
+        let later = in_files.chain(in_memory).filter(|span| span.last >= time);
+        later.map(|span| span.first.max(time)).min()
     }
 
     /// The files with points of this table.

@@ -16,6 +16,7 @@ use crate::rows::ColumnId;
 use crate::rows::retyped::{MixedField, MultiTypeFields, RetypedField};
 use crate::table::TableInner;
 use crate::table::tombstone::DatabaseTombstone;
+use crate::time_span::TimeSpan;
 
 impl TableInner {
     /// The columns of a field, one for each type in which it was written.
@@ -270,7 +271,7 @@ impl TableInner {
 
     /// Returns true if memory or a file may have a value of a column in a range of time (both ends included).
     #[must_use]
-    pub fn has_values(&self, column: ColumnId, time: (i64, i64)) -> bool {
+    pub fn has_values(&self, column: ColumnId, time: TimeSpan) -> bool {
         let ColumnDef { name, physical, .. } = &self.columns[column as usize];
         let is_dropped = |versions| self.tombstones.is_field_dropped(name, versions);
         let in_file = |file: &Arc<FileHandle>| {
@@ -283,7 +284,7 @@ impl TableInner {
 
     /// The columns that may have a value in a range of time (both ends included).
     #[must_use]
-    pub fn columns_within(&self, time: (i64, i64)) -> Vec<&ColumnDef> {
+    pub fn columns_within(&self, time: TimeSpan) -> Vec<&ColumnDef> {
         let files = self.files.iter().filter(|file| file.has_rows(time));
         let mut in_files: HashSet<&str> = HashSet::new();
         for file in files {

@@ -5,6 +5,8 @@ use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 
+use crate::time_span::TimeSpan;
+
 /// The number of results that a table keeps: those of a few views.
 const MAX_ENTRIES: usize = 64;
 
@@ -18,7 +20,7 @@ pub enum SourceId {
 /// A range of time (both ends included) with all sources that have rows in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Overlap {
-    pub time: (i64, i64),
+    pub time: TimeSpan,
     /// Sorted.
     pub sources: Vec<SourceId>,
 }
@@ -26,9 +28,7 @@ pub struct Overlap {
 impl Overlap {
     fn contains(&self, other: &Overlap) -> bool {
         let mut sources = other.sources.iter();
-        self.time.0 <= other.time.0
-            && other.time.1 <= self.time.1
-            && sources.all(|id| self.sources.binary_search(id).is_ok())
+        self.time.covers(other.time) && sources.all(|id| self.sources.binary_search(id).is_ok())
     }
 }
 

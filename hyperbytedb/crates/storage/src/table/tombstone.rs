@@ -43,6 +43,7 @@ use crate::rows::merge::TombstoneFilter;
 use crate::series::filter::SeriesFilter;
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
+use crate::time_span::TimeSpan;
 
 /// A tombstone of a database, with compiled conditions on tables and series.
 #[derive(Debug)]
@@ -192,7 +193,7 @@ impl DatabaseTombstone {
     }
 
     /// The range of time in which it hides all points of a file, whatever their series; both ends included.
-    fn fully_hidden_range(&self, file: &FileHandle) -> Option<(i64, i64)> {
+    fn fully_hidden_range(&self, file: &FileHandle) -> Option<TimeSpan> {
         let tombstone = &self.tombstone;
         let covers_all = tombstone.series == SeriesPredicate::All
             && file
@@ -200,7 +201,7 @@ impl DatabaseTombstone {
                 .iter()
                 .all(|column| self.has_field(&column.name));
         (covers_all && self.hides_versions(file.versions()) && self.applies_to_file(file))
-            .then_some((tombstone.min_time, tombstone.max_time))
+            .then_some(tombstone.time_span())
     }
 }
 
@@ -373,20 +374,20 @@ impl Tombstones {
     #[must_use]
     pub fn hides_whole_file(&self, file: &FileHandle) -> bool {
         let tombstones = self.iter().map(|resolved| &resolved.definition);
-        let mut times: Vec<(i64, i64)> = tombstones
+        let mut times: Vec<TimeSpan> = tombstones
             .filter_map(|tombstone| tombstone.fully_hidden_range(file))
             .collect();
         times.sort_unstable();
         // All points before this time are hidden.
         let mut next = file.min_time;
-        for (from, to) in times {
-            if from > next {
+        for time in times {
+            if time.first > next {
                 return false;
             }
-            if to >= file.max_time {
+            if time.last >= file.max_time {
                 return true;
             }
-            next = next.max(to.saturating_add(1));
+            next = next.max(time.last.saturating_add(1));
         }
         false
     }

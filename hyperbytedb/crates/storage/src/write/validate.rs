@@ -7,9 +7,8 @@ use points::{Batch, FieldColumn, FieldType, Strings, Table as PointTable, Values
 
 use crate::catalog::database::{Policy, shard_group};
 use crate::table::TableInner;
+use crate::time_span::TimeSpan;
 use crate::write::widen::widen;
-
-const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 
 /// The reasons why some points of a write were not stored.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -87,11 +86,11 @@ pub fn drop_outside_window(
     now_ns: i64,
     dropped: &mut RejectedPoints,
 ) {
-    let (from, to) = policy.write_window(now_ns);
-    if (from, to) == ALL_TIME {
+    let allowed = policy.write_window(now_ns);
+    if allowed == TimeSpan::ALL {
         return;
     }
-    let outside = retain_by_time(batch, |time| (from..=to).contains(&time));
+    let outside = retain_by_time(batch, |time| allowed.contains(time));
     let expired = dropped.expired;
     let reason = || {
         let mut window = Vec::new();
@@ -211,7 +210,7 @@ struct ShardGroupTypes<'a> {
     /// By field and start of the shard group.
     cache: BTreeMap<(String, i64), FieldType>,
     /// The last result, with the shard group's first and last time.
-    last_lookup: Option<(String, (i64, i64), FieldType)>,
+    last_lookup: Option<(String, TimeSpan, FieldType)>,
 }
 
 impl ShardGroupTypes<'_> {
@@ -259,14 +258,14 @@ impl ShardGroupTypes<'_> {
         if let Some(declared) = self.inner.declared_type(name) {
             return declared;
         }
-        if let Some((field, (first, last), field_type)) = &self.last_lookup
+        if let Some((field, group, field_type)) = &self.last_lookup
             && field == name
-            && (*first..=*last).contains(&time)
+            && group.contains(time)
         {
             return *field_type;
         }
         let group = shard_group(time, self.rules.shard_duration_ns);
-        let key = (name.to_string(), group.0);
+        let key = (name.to_string(), group.first);
         if let Some(cached) = self.cache.get(&key) {
             self.last_lookup = Some((key.0, group, *cached));
             return *cached;
@@ -275,7 +274,7 @@ impl ShardGroupTypes<'_> {
         let present = columns.filter(|id| {
             // A column without values in any source has its first points on their way, or all of them were deleted. Its
             // type applies everywhere.
-            self.inner.has_values(**id, group) || !self.inner.has_values(**id, ALL_TIME)
+            self.inner.has_values(**id, group) || !self.inner.has_values(**id, TimeSpan::ALL)
         });
         let types = present.map(|id| self.inner.columns[*id as usize].field_type);
         let default_type = if self.floats.contains(name) && is_widening(incoming, FieldType::Float)

@@ -6,7 +6,8 @@ use std::path::Path;
 
 use proptest::prelude::*;
 use storage::{
-    DigestCell, DigestQuery, Engine, FileLayout, HOUR_NS, ReplicationConfig, Version, WriteOrigin,
+    DigestCell, DigestQuery, Engine, FileLayout, HOUR_NS, ReplicationConfig, TimeSpan, Version,
+    WriteOrigin,
 };
 
 use crate::change_helpers::{ApplyChanges, AtVersion, DeleteRequest};
@@ -164,7 +165,7 @@ proptest! {
                         policy: None,
                         measurements: &storage::MeasurementScope::One("m".into()),
                         series: &series,
-                        time: (minute * 60_000_000_000, i64::MAX),
+                        time: TimeSpan::new(minute * 60_000_000_000, i64::MAX),
                     }).unwrap();
                 }
             }
@@ -255,7 +256,7 @@ fn digests_survive_restart_and_reflect_deletes() {
             policy: None,
             measurements: &storage::MeasurementScope::One("m".into()),
             series: &series,
-            time: (0, i64::MAX),
+            time: TimeSpan::new(0, i64::MAX),
         };
         AtVersion(engine, version(5)).delete(&delete).unwrap();
     };
@@ -338,7 +339,7 @@ fn corrupt_file_is_quarantined_and_repaired() {
         visible_values(&engine, "m"),
         visible_values(&healthy_peer, "m")
     );
-    let _result = delete(&engine, "m", &host_predicate("a"), (0, 1));
+    let _result = delete(&engine, "m", &host_predicate("a"), TimeSpan::new(0, 1));
 }
 
 #[test]
@@ -380,7 +381,7 @@ fn repair_does_not_copy_deleted_series() {
     let points = ["a", "b"].map(|host| (host, 1, &fields[..]));
     write_from(&other, batch("m", &points), WriteOrigin::Local).unwrap();
     other.flush().unwrap();
-    delete(&other, "m", &host_predicate("a"), (i64::MIN, i64::MAX)).unwrap();
+    delete(&other, "m", &host_predicate("a"), TimeSpan::ALL).unwrap();
     let engine = open_node(directories[1].path(), 2);
     let mut entries = Vec::new();
     let mut collect_entry = |entry| {

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use storage::backup::{Manifest, recover, restore, verify_copy};
 use storage::{
-    Engine, EngineConfig, PolicyChange, StorageError, TableName, WriteOrigin, WriteRequest,
+    Engine, EngineConfig, PolicyChange, StorageError, TableName, TimeSpan, WriteOrigin,
+    WriteRequest,
 };
 
 use crate::change_helpers::ApplyChanges;
@@ -28,7 +29,7 @@ fn populated_engine(directory: &Path) -> Engine {
         }
     }
     write(&engine, batch("a/b", &[("", 1, &[("v", Value::Int(7))])]));
-    delete(&engine, "m", &host_predicate("h3"), (0, 100)).unwrap();
+    delete(&engine, "m", &host_predicate("h3"), TimeSpan::new(0, 100)).unwrap();
     engine.create_user("u", "hash".into(), true).unwrap();
     let policy = PolicyChange {
         duration_ns: Some(86_400_000_000_000 * 9999),
@@ -154,7 +155,7 @@ fn database_only_in_wal_survives_catalog_loss() {
         ..table("m")
     };
     assert_eq!(
-        visible_values_in(&engine, &young_table, (i64::MIN, i64::MAX)).len(),
+        visible_values_in(&engine, &young_table, TimeSpan::ALL).len(),
         1
     );
 }

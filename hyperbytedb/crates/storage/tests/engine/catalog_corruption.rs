@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use storage::backup::recover;
-use storage::{Engine, EngineConfig, StorageError};
+use storage::{Engine, EngineConfig, StorageError, TimeSpan};
 use test_support::random::{SplitMixRng, seeds};
 
 use crate::common::{
@@ -37,7 +37,7 @@ fn killed_node() -> KilledNode {
         let hosts = ["a", "b", "gone"].map(|host| (host, day * DAY, &fields[..]));
         write(&engine, batch("m", &hosts));
         if day == DAYS / 2 {
-            delete(&engine, "m", &host_predicate("gone"), (i64::MIN, i64::MAX)).unwrap();
+            delete(&engine, "m", &host_predicate("gone"), TimeSpan::ALL).unwrap();
             copy_tree(&directory.path().join("meta"), earlier_catalog.path());
         }
         engine.flush().unwrap();

@@ -2,7 +2,7 @@
 
 use storage::{
     ContinuousQuery, Engine, MeasurementScope, PolicyChange, Result, SchemaChange, SeriesPredicate,
-    Subscription, Version,
+    Subscription, TimeSpan, Version,
 };
 
 /// A request to delete points.
@@ -14,7 +14,7 @@ pub struct DeleteRequest<'a> {
     pub measurements: &'a MeasurementScope,
     pub series: &'a SeriesPredicate,
     /// Nanoseconds, both included.
-    pub time: (i64, i64),
+    pub time: TimeSpan,
 }
 
 /// Anything that carries out changes.
@@ -76,8 +76,8 @@ pub trait ApplyChanges {
             policy: delete.policy.map(str::to_string),
             measurements: delete.measurements.clone(),
             series: delete.series.clone(),
-            min_time: delete.time.0,
-            max_time: delete.time.1,
+            min_time: delete.time.first,
+            max_time: delete.time.last,
         })
     }
 

@@ -14,7 +14,7 @@ use arrow_schema::DataType;
 use points::{Batch, FieldColumn, Table, TagSet, Values};
 use storage::{
     Engine, EngineConfig, Environment, MeasurementScope, MonotonicClock, Result, SeriesPredicate,
-    TableName, WallClock, WriteOrigin, WriteReport, WriteRequest,
+    TableName, TimeSpan, WallClock, WriteOrigin, WriteReport, WriteRequest,
 };
 
 /// Waits until a condition holds.
@@ -194,7 +194,7 @@ pub fn delete(
     engine: &Engine,
     measurement: &str,
     series: &SeriesPredicate,
-    time: (i64, i64),
+    time: TimeSpan,
 ) -> Result<()> {
     engine.delete(&DeleteRequest {
         database: "db",
@@ -252,11 +252,11 @@ pub fn visible_values_between(
     from: i64,
     to: i64,
 ) -> VisibleValues {
-    visible_values_in(engine, &table(measurement), (from, to))
+    visible_values_in(engine, &table(measurement), TimeSpan::new(from, to))
 }
 
 /// All values of a measurement that a reader sees in one policy and a range of time.
-pub fn visible_values_in(engine: &Engine, name: &TableName, time: (i64, i64)) -> VisibleValues {
+pub fn visible_values_in(engine: &Engine, name: &TableName, time: TimeSpan) -> VisibleValues {
     let mut visible = VisibleValues::new();
     let Some(mut view) = engine.read_view(name, time).unwrap() else {
         return visible;
@@ -264,7 +264,7 @@ pub fn visible_values_in(engine: &Engine, name: &TableName, time: (i64, i64)) ->
     let columns: Vec<u32> = (0..view.columns.len() as u32).collect();
     let is_merged = |time: i64| {
         let mut windows = view.windows.iter();
-        windows.any(|(from, to)| *from <= time && time <= *to)
+        windows.any(|window| window.first <= time && time <= window.last)
     };
     // Inside of the windows only the merged rows count, outside of them the sources as they are.
     for rows in view.merged_rows(&columns) {
@@ -335,7 +335,7 @@ fn collect(
 ) {
     for row in 0..rows.len() {
         let time = rows.times[row];
-        if time < view.time.0 || time > view.time.1 || !includes_time(time) {
+        if time < view.time.first || time > view.time.last || !includes_time(time) {
             continue;
         }
         let host = series_label(&view.table.with_series(|index| index.tags(rows.series[row])));

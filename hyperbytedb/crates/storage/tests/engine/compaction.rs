@@ -6,7 +6,7 @@ use crate::common::{
     Value, batch, delete, float, host_predicate, list_files_recursively, open, table,
     visible_values, wait_until, write,
 };
-use storage::{CompactionConfig, Engine, EngineConfig};
+use storage::{CompactionConfig, Engine, EngineConfig, TimeSpan};
 
 const HOUR: i64 = 3_600_000_000_000;
 const DAY: i64 = 24 * HOUR;
@@ -61,7 +61,7 @@ fn reader_retains_its_files_during_compaction() {
     write_days(&engine, 12);
     let count = file_count(&engine);
     let view = engine
-        .read_view(&table("m"), (i64::MIN, i64::MAX))
+        .read_view(&table("m"), TimeSpan::ALL)
         .unwrap()
         .unwrap();
     let rows = || {
@@ -86,7 +86,7 @@ fn compaction_removes_deleted_points() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), manual_flushes);
     write_days(&engine, 12);
-    delete(&engine, "m", &host_predicate("b"), (i64::MIN, i64::MAX)).unwrap();
+    delete(&engine, "m", &host_predicate("b"), TimeSpan::ALL).unwrap();
     let before = visible_values(&engine, "m");
     engine.compact(None).unwrap();
     assert_eq!(visible_values(&engine, "m"), before);
@@ -136,12 +136,12 @@ fn compaction_skips_unaffected_files_and_drops_tombstone() {
         files
     };
     let before = files();
-    delete(&engine, "m", &host_predicate("b"), (i64::MIN, i64::MAX)).unwrap();
+    delete(&engine, "m", &host_predicate("b"), TimeSpan::ALL).unwrap();
     let tombstones = || engine.status().contents.map(|contents| contents.tombstones);
     engine.flush().unwrap();
     assert_eq!(tombstones(), Some(1));
     let windows = || {
-        let view = engine.read_view(&table("m"), (i64::MIN, i64::MAX)).unwrap();
+        let view = engine.read_view(&table("m"), TimeSpan::ALL).unwrap();
         view.unwrap().windows.len()
     };
     assert_eq!(windows(), 3);
@@ -159,7 +159,7 @@ fn compaction_skips_unaffected_files_and_drops_tombstone() {
     // Later deletes get higher numbers, even after a restart.
     drop(engine);
     let engine = open(directory.path(), manual_flushes);
-    delete(&engine, "m", &host_predicate("a"), (0, 0)).unwrap();
+    delete(&engine, "m", &host_predicate("a"), TimeSpan::new(0, 0)).unwrap();
     assert_eq!(visible_values(&engine, "m").len(), 2);
 }
 
@@ -229,7 +229,11 @@ fn wide_file_creates_no_empty_shard_groups() {
     let mut times = files.iter().map(|file| (file.min_time, file.max_time));
     assert!(times.any(|range| range == (400 * DAY, 3_300 * DAY)));
     assert_eq!(table.shard_groups(7 * DAY).len(), days.len());
-    assert!(table.fields_in((2_000 * DAY, 2_001 * DAY)).is_empty());
+    assert!(
+        table
+            .fields_in(TimeSpan::new(2_000 * DAY, 2_001 * DAY))
+            .is_empty()
+    );
     let integer_fields = [("v", Value::Int(1))];
     let report = write(&engine, batch("m", &[("a", 2_000 * DAY, &integer_fields)]));
     assert_eq!(report.rows, 1, "{report:?}");

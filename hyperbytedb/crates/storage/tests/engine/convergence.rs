@@ -13,8 +13,8 @@ use crate::common::{Point, Value, VisibleValues, batch, open, series_label, visi
 use points::{Batch, TagSet};
 use proptest::prelude::*;
 use storage::{
-    Engine, MeasurementScope, PolicyChange, SeriesPredicate, TableName, Version, WriteOrigin,
-    WriteRequest,
+    Engine, MeasurementScope, PolicyChange, SeriesPredicate, TableName, TimeSpan, Version,
+    WriteOrigin, WriteRequest,
 };
 
 /// A write or schema change as it is replicated: its version and its effect.
@@ -443,7 +443,7 @@ fn apply(engine: &Engine, operation: &Operation, replicated: bool) {
                 policy: policy.map(|policy| POLICIES[policy]),
                 measurements: &scope(*measurements),
                 series: &series,
-                time: *time,
+                time: (*time).into(),
             };
             if replicated {
                 versioned.delete(&delete).unwrap()
@@ -527,7 +527,7 @@ fn run_history(
                 policy: (*policy_name).into(),
                 measurement: (*measurement_name).into(),
             };
-            let visible = visible_values_in(&engine, &name, (i64::MIN, i64::MAX));
+            let visible = visible_values_in(&engine, &name, TimeSpan::ALL);
             check_ranges(&engine, &name, &visible);
             for ((series, time, field), value) in visible {
                 all_values.insert((policy, measurement, series, time, field), value);
@@ -553,7 +553,10 @@ fn check_ranges(engine: &Engine, name: &TableName, visible: &VisibleValues) {
                 series,
                 "{from}..={to}"
             );
-            assert_eq!(visible_values_in(engine, name, (from, to)), within);
+            assert_eq!(
+                visible_values_in(engine, name, TimeSpan::new(from, to)),
+                within
+            );
         }
     }
     let series: BTreeSet<String> = visible
@@ -572,7 +575,7 @@ fn check_ranges(engine: &Engine, name: &TableName, visible: &VisibleValues) {
 
 /// The series that have a point in a range of time.
 fn series_with_points(engine: &Engine, name: &TableName, time: (i64, i64)) -> BTreeSet<String> {
-    let Some(view) = engine.read_view(name, time).unwrap() else {
+    let Some(view) = engine.read_view(name, time.into()).unwrap() else {
         return BTreeSet::new();
     };
     let live = view.table.series();

@@ -16,7 +16,7 @@ use crate::common::{
 use points::{Batch, TagSet, Values};
 use storage::faults::FaultInjector;
 use storage::{
-    Engine, EngineConfig, Environment, PolicyChange, Result, SeriesPredicate, TableName,
+    Engine, EngineConfig, Environment, PolicyChange, Result, SeriesPredicate, TableName, TimeSpan,
     WriteOrigin, WriteRequest,
 };
 
@@ -94,7 +94,7 @@ impl ExpectedPoints {
             engine,
             self.measurement,
             &SeriesPredicate::All,
-            (time, time),
+            TimeSpan::new(time, time),
         ) {
             Ok(()) => self.deleted.insert(time),
             Err(_) => self.maybe_deleted.insert(time),
@@ -287,7 +287,7 @@ fn crash_during_compaction_and_expiry_loses_no_live_points() {
             database.is_some_and(|database| database.policy(Some("short")).is_ok())
         });
         if has_policy {
-            let visible = visible_values_in(&engine, &short, (i64::MIN, i64::MAX));
+            let visible = visible_values_in(&engine, &short, TimeSpan::ALL);
             let visible: BTreeSet<i64> = visible.into_keys().map(|(_, time, _)| time).collect();
             let retained = written.split_off(&(clocks.now() - HOUR));
             assert!(

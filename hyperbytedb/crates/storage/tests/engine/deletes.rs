@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::Duration;
 
-use storage::{Engine, EngineConfig, SeriesPredicate};
+use storage::{Engine, EngineConfig, SeriesPredicate, TimeSpan};
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
@@ -34,11 +34,11 @@ fn deleted_days_are_removed_even_on_full_disk() {
     let data = directory.path().join("data");
     assert_eq!(list_files_recursively(&data).len(), 3);
     let all = &SeriesPredicate::All;
-    delete(&engine, "m", all, (0, DAY - 1)).unwrap();
+    delete(&engine, "m", all, TimeSpan::new(0, DAY - 1)).unwrap();
     wait_until("a day is gone", || list_files_recursively(&data).len() == 2);
     // Neither delete covers the whole next day.
-    delete(&engine, "m", all, (DAY, DAY + HOUR)).unwrap();
-    delete(&engine, "m", all, (DAY + HOUR + 1, 3 * DAY)).unwrap();
+    delete(&engine, "m", all, TimeSpan::new(DAY, DAY + HOUR)).unwrap();
+    delete(&engine, "m", all, TimeSpan::new(DAY + HOUR + 1, 3 * DAY)).unwrap();
     wait_until("all are gone, and their directories", || {
         fs::read_dir(&data).unwrap().count() == 0
     });
@@ -60,7 +60,13 @@ fn superseding_deletes_are_compacted_within_an_hour() {
     for minute in (0..=60).step_by(5) {
         assert_eq!(earliest(), Some(0), "after {minute} minutes");
         let max_time = 12 * HOUR + minute * MINUTE;
-        delete(&engine, "m", &SeriesPredicate::All, (i64::MIN, max_time)).unwrap();
+        delete(
+            &engine,
+            "m",
+            &SeriesPredicate::All,
+            TimeSpan::new(i64::MIN, max_time),
+        )
+        .unwrap();
         while engine.run_due_compactions() {}
         clocks.advance(5 * MINUTE);
     }

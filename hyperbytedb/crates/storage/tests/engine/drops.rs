@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use points::Batch;
+use storage::TimeSpan;
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{batch, float, list_files_recursively, open, table, wait_until, write};
@@ -28,7 +29,7 @@ fn dropping_10000_files_is_fast_and_reader_finishes() {
     let files = list_files_recursively(&data).len();
     assert!(files >= 10_000, "{files} files");
     let view = engine
-        .read_view(&table("m7"), (i64::MIN, i64::MAX))
+        .read_view(&table("m7"), TimeSpan::ALL)
         .unwrap()
         .unwrap();
     let start = Instant::now();

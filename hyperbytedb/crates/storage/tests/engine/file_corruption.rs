@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use storage::{Engine, SeriesPredicate};
+use storage::{Engine, SeriesPredicate, TimeSpan};
 
 use crate::common::{
     batch, delete, float, host_predicate, list_files_recursively, open, table, visible_values,
@@ -11,7 +11,6 @@ use crate::common::{
 };
 
 const DAY: i64 = 86_400_000_000_000;
-const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 
 /// The file of a given day.
 fn file_for_day(engine: &Engine, directory: &std::path::Path, day: i64) -> PathBuf {
@@ -31,11 +30,22 @@ fn corrupt_file_allows_start_and_can_be_deleted() {
     engine.flush().unwrap();
     fs::write(file_for_day(&engine, directory.path(), 0), "damaged").unwrap();
     // It is unknown whether host a has other points.
-    delete(&engine, "m", &host_predicate("a"), (i64::MIN, 1)).unwrap_err();
+    delete(
+        &engine,
+        "m",
+        &host_predicate("a"),
+        TimeSpan::new(i64::MIN, 1),
+    )
+    .unwrap_err();
     drop(engine);
     let engine = open(directory.path(), |_| {});
     assert_eq!(visible_values_between(&engine, "m", DAY, i64::MAX).len(), 1);
-    let _result = delete(&engine, "m", &SeriesPredicate::All, (0, DAY - 1));
+    let _result = delete(
+        &engine,
+        "m",
+        &SeriesPredicate::All,
+        TimeSpan::new(0, DAY - 1),
+    );
     let data = directory.path().join("data");
     wait_until("the damaged file is gone", || {
         list_files_recursively(&data).len() == 1
@@ -60,7 +70,10 @@ fn restored_file_is_readable_again() {
     write(&engine, batch("m", &points));
     engine.flush().unwrap();
     let read = || {
-        let view = engine.read_view(&table("m"), ALL_TIME).unwrap().unwrap();
+        let view = engine
+            .read_view(&table("m"), TimeSpan::ALL)
+            .unwrap()
+            .unwrap();
         view.read_file(&view.files[0], &[0]).map(|rows| rows.len())
     };
     assert_eq!(read().unwrap(), 5_000);

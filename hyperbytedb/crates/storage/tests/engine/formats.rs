@@ -9,7 +9,7 @@ use crate::common::{
 };
 use storage::{
     Engine, EngineConfig, MeasurementRename, NameChange, PolicyChange, SchemaChange,
-    SeriesPredicate, StorageError, TableName,
+    SeriesPredicate, StorageError, TableName, TimeSpan,
 };
 
 fn fixture(format: &str) -> PathBuf {
@@ -72,7 +72,7 @@ fn check_format_1(engine: &Engine) {
         ..table("m")
     };
     assert_eq!(
-        visible_values_in(engine, &second_table, (i64::MIN, i64::MAX)).len(),
+        visible_values_in(engine, &second_table, TimeSpan::ALL).len(),
         1
     );
     engine.with_schema(|schema| {
@@ -93,7 +93,7 @@ fn format_1_directory_opens_works_and_reopens() {
     check_format_1(&engine);
     write(&engine, batch("gone", &[("c", 1, &[("v", Value::Int(1))])]));
     assert_eq!(visible_values(&engine, "gone").len(), 1);
-    delete(&engine, "m", &SeriesPredicate::All, (i64::MIN, i64::MAX)).unwrap();
+    delete(&engine, "m", &SeriesPredicate::All, TimeSpan::ALL).unwrap();
     assert!(visible_values(&engine, "m").is_empty());
 }
 
@@ -128,12 +128,18 @@ fn generate_format_2_fixture() {
         &engine,
         "m",
         &host_predicate("a"),
-        (BASE_TIME - 9 * DAY, BASE_TIME),
+        TimeSpan::new(BASE_TIME - 9 * DAY, BASE_TIME),
     )
     .unwrap();
     engine.compact(None).unwrap();
     engine.flush().unwrap();
-    delete(&engine, "m", &host_predicate("b"), (BASE_TIME, BASE_TIME)).unwrap();
+    delete(
+        &engine,
+        "m",
+        &host_predicate("b"),
+        TimeSpan::new(BASE_TIME, BASE_TIME),
+    )
+    .unwrap();
     write(&engine, batch("late", &[("a", 1, &fields)]));
     drop(engine);
     // Files that RocksDB creates anew.
@@ -181,7 +187,7 @@ fn format_2_directory_opens_works_and_reopens() {
     engine.compact(None).unwrap();
     engine.flush().unwrap();
     assert_eq!(visible_values(&engine, "m").len(), 108);
-    delete(&engine, "m", &SeriesPredicate::All, (i64::MIN, i64::MAX)).unwrap();
+    delete(&engine, "m", &SeriesPredicate::All, TimeSpan::ALL).unwrap();
     assert!(visible_values(&engine, "m").is_empty());
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use storage::inspect::{FileVerdict, FileVerification, Inspector};
-use storage::{Engine, EngineConfig, SeriesPredicate, StorageError};
+use storage::{Engine, EngineConfig, SeriesPredicate, StorageError, TimeSpan};
 
 use crate::common::{batch, delete, float, open, write};
 use crate::formats::copy_fixture;
@@ -58,7 +58,7 @@ fn inspection_does_not_disturb_running_engine() {
     assert!(wal.corrupt_entries.is_empty());
     engine.flush().unwrap();
     let host = SeriesPredicate::Equal("host".into(), "a".into());
-    delete(&engine, "m", &host, (i64::MIN, i64::MAX)).unwrap();
+    delete(&engine, "m", &host, TimeSpan::ALL).unwrap();
     assert_eq!(files(&inspector), (3, 2));
     let catalog = inspector.catalog().unwrap();
     let tombstone = &catalog.databases[0].tombstones[0];

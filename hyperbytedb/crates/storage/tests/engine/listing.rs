@@ -1,6 +1,6 @@
 //! Lists files for other programs, with the time up to which they are exact.
 
-use storage::FileList;
+use storage::{FileList, TimeSpan};
 
 use crate::common::{batch, delete, float, host_predicate, open, write};
 
@@ -14,7 +14,7 @@ fn listing_is_exact_until_unflushed_overlap_or_delete() {
         write(&engine, batch("m", &[(host, time, &[("v", float(1.0))])]));
     };
     let list = |time| engine.list_files("db", None, "m", time).unwrap();
-    let all_time = (i64::MIN, i64::MAX);
+    let all_time = TimeSpan::ALL;
     assert_eq!(list(all_time), FileList::default());
     for day in 0..4 {
         point("a", day * DAY + 10);
@@ -24,7 +24,7 @@ fn listing_is_exact_until_unflushed_overlap_or_delete() {
     engine.flush().unwrap();
     let listed = list(all_time);
     assert_eq!((listed.files.len(), listed.exact_until), (4, None));
-    assert_eq!(list((DAY, 2 * DAY)).files.len(), 1);
+    assert_eq!(list(TimeSpan::new(DAY, 2 * DAY)).files.len(), 1);
 
     point("a", 3 * DAY + 5);
     assert_eq!(
@@ -33,7 +33,7 @@ fn listing_is_exact_until_unflushed_overlap_or_delete() {
         "it is in memory"
     );
     assert_eq!(
-        list((0, DAY)).exact_until,
+        list(TimeSpan::new(0, DAY)).exact_until,
         None,
         "the point is outside the range"
     );
@@ -44,7 +44,13 @@ fn listing_is_exact_until_unflushed_overlap_or_delete() {
         Some(2 * DAY + 15),
         "within another file"
     );
-    delete(&engine, "m", &host_predicate("b"), (DAY, DAY + 30)).unwrap();
+    delete(
+        &engine,
+        "m",
+        &host_predicate("b"),
+        TimeSpan::new(DAY, DAY + 30),
+    )
+    .unwrap();
     assert_eq!(list(all_time).exact_until, Some(DAY + 10));
 
     engine.compact(None).unwrap();

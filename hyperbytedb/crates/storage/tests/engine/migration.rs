@@ -4,14 +4,12 @@ use std::collections::BTreeMap;
 
 use storage::migration::{MigrationStep, RunRecord, SourceLink, VerifyScope};
 use storage::{
-    Engine, EngineConfig, MeasurementScope, MigratedWrite, SchemaChange, SeriesPredicate, Version,
-    WriteOptions, WriteOrigin, WriteRequest,
+    Engine, EngineConfig, MeasurementScope, MigratedWrite, SchemaChange, SeriesPredicate, TimeSpan,
+    Version, WriteOptions, WriteOrigin, WriteRequest,
 };
 
 use crate::common::{VisibleValues, batch, block_on, float, visible_values, write};
 use crate::formats::copy_fixture;
-
-const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 
 fn apply_step(engine: &Engine, apply_step: MigrationStep) {
     engine
@@ -75,7 +73,7 @@ fn run_migration(engine: &Engine, source: &VisibleValues) -> Version {
             MigrationStep::Replace {
                 database: "db".into(),
                 policy: "autogen".into(),
-                time,
+                time: time.into(),
                 run,
             },
         );
@@ -91,14 +89,14 @@ fn stored_values(engine: &Engine) -> VisibleValues {
         .collect()
 }
 
-fn delete(engine: &Engine, host: &str, time: (i64, i64)) {
+fn delete(engine: &Engine, host: &str, time: TimeSpan) {
     let change = SchemaChange::Delete {
         database: "db".into(),
         policy: None,
         measurements: MeasurementScope::One("m".into()),
         series: SeriesPredicate::Equal("host".into(), host.into()),
-        min_time: time.0,
-        max_time: time.1,
+        min_time: time.first,
+        max_time: time.last,
     };
     engine.apply_change(&change).unwrap();
 }
@@ -150,7 +148,7 @@ fn check_history(seed: u64) {
                 edits.insert(key, Some(value));
             }
             7 => {
-                delete(&engine, host, (time, time));
+                delete(&engine, host, TimeSpan::new(time, time));
                 edits.extend(
                     ["f", "g"].map(|field| ((host.to_string(), time, field.to_string()), None)),
                 );
@@ -168,7 +166,7 @@ fn check_history(seed: u64) {
     let scope = VerifyScope {
         database: "db".into(),
         policy: "autogen".into(),
-        time: ALL_TIME,
+        time: TimeSpan::ALL,
         source: Some(last),
     };
     assert!(!engine.has_later_copies(&scope).unwrap(), "seed {seed}");

@@ -22,7 +22,7 @@ use points::TagSet;
 use storage::faults::{FaultInjector, Invariant};
 use storage::{
     Engine, EngineConfig, Environment, MeasurementScope, MonotonicClock, PolicyChange, ReadView,
-    SeriesPredicate, TableName, WriteOrigin, WriteRequest,
+    SeriesPredicate, TableName, TimeSpan, WriteOrigin, WriteRequest,
 };
 use test_support::random::{SplitMixRng, seed_or};
 use test_support::setting::env_number;
@@ -385,7 +385,7 @@ fn apply_change(engine: &Engine, change: &ModelChange) -> Result<(), ChangeError
             series: &host.map_or(SeriesPredicate::All, |host| {
                 SeriesPredicate::Equal("host".into(), HOSTS[host].into())
             }),
-            time: *time,
+            time: (*time).into(),
         }),
         ModelChange::DropMeasurement(measurement) => {
             engine.drop_measurement("db", MEASUREMENTS[*measurement])
@@ -484,7 +484,7 @@ impl ModelRun<'_> {
             for measurement in 0..MEASUREMENTS.len() {
                 let view = self
                     .engine()
-                    .read_view(&table_name(policy, measurement), ALL_TIME);
+                    .read_view(&table_name(policy, measurement), TimeSpan::ALL);
                 if let Some(view) = view.map_err(|error| error.to_string())? {
                     visible.extend(read(&view, policy, measurement)?);
                 }
@@ -570,7 +570,7 @@ impl ModelRun<'_> {
                 let (policy, measurement) = (rng.below(2) as usize, rng.below(2) as usize);
                 let view = self
                     .engine()
-                    .read_view(&table_name(policy, measurement), ALL_TIME);
+                    .read_view(&table_name(policy, measurement), TimeSpan::ALL);
                 if let Some(view) = view.map_err(to_message)? {
                     let visible = read(&view, policy, measurement)?;
                     self.views.push((view, visible));

@@ -5,12 +5,12 @@ use storage::{Engine, Result};
 use crate::common::{batch, float, open, table, write};
 
 fn windows(engine: &Engine, time: (i64, i64), examine_overlaps: bool) -> Vec<(i64, i64)> {
-    let mut view = engine.read_view(&table("m"), time).unwrap().unwrap();
+    let mut view = engine.read_view(&table("m"), time.into()).unwrap().unwrap();
     if examine_overlaps {
         view.examine_overlaps(|_| Result::Ok(())).unwrap();
     }
     view.skip_duplicate_free_overlaps();
-    view.windows
+    view.windows.into_iter().map(Into::into).collect()
 }
 
 #[test]

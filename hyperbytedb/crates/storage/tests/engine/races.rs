@@ -9,14 +9,13 @@ use std::time::{Duration, Instant};
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{Value, batch, delete, host_predicate, open, table, write_from};
-use storage::{Engine, SeriesPredicate, WriteOrigin};
+use storage::{Engine, SeriesPredicate, TimeSpan, WriteOrigin};
 use test_support::random::seed_or;
 
 const WRITERS: u64 = 5;
 const DROPPERS: u64 = 3;
 /// The time that writers and droppers run before all of them pause for a check.
 const ROUND: Duration = Duration::from_millis(200);
-const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 
 fn seconds() -> u64 {
     let text = std::env::var("RACE_SECONDS").ok();
@@ -72,7 +71,10 @@ fn write_point(engine: &Engine, measurement: &str, host: &str, number: u64) {
 /// Every row that is not deleted belongs to a series in the index.
 fn check_rows_belong_to_live_series(engine: &Engine) {
     for measurement in ["m", "n"] {
-        let Some(view) = engine.read_view(&table(measurement), ALL_TIME).unwrap() else {
+        let Some(view) = engine
+            .read_view(&table(measurement), TimeSpan::ALL)
+            .unwrap()
+        else {
             continue;
         };
         let columns: Vec<u32> = (0..view.columns.len() as u32).collect();
@@ -151,8 +153,8 @@ fn writes_racing_series_deletes_are_visible() {
             let host = host_predicate(&format!("h{}", random % 4));
             match random % 40 {
                 0 => engine.flush().unwrap(),
-                1 => delete(&engine, "m", &SeriesPredicate::All, ALL_TIME).unwrap(),
-                _ => delete(&engine, "m", &host, ALL_TIME).unwrap(),
+                1 => delete(&engine, "m", &SeriesPredicate::All, TimeSpan::ALL).unwrap(),
+                _ => delete(&engine, "m", &host, TimeSpan::ALL).unwrap(),
             }
         },
         || check_rows_belong_to_live_series(&engine),

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use storage::{Engine, EngineConfig, Environment, PendingBytes, RemoteStore};
+use storage::{Engine, EngineConfig, Environment, PendingBytes, RemoteStore, TimeSpan};
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
@@ -71,7 +71,7 @@ fn evicted_files_are_read_from_bucket() {
             .count()
     };
     assert_eq!(local_file_count(), 4);
-    let first_day = (i64::MIN, DAY - 1);
+    let first_day = TimeSpan::new(i64::MIN, DAY - 1);
     let view = engine.read_view(&table("m"), first_day).unwrap();
     engine.evict_local_files(0, &|_| true).unwrap();
     assert_eq!(local_file_count(), 1, "one is being read");
@@ -88,7 +88,7 @@ fn evicted_files_are_read_from_bucket() {
     let engine = open(node, Some(remote)).unwrap();
     assert_eq!(visible_values(&engine, "m"), expected);
     // Changes to the files fetch them first.
-    delete(&engine, "m", &host_predicate("b"), (i64::MIN, i64::MAX)).unwrap();
+    delete(&engine, "m", &host_predicate("b"), TimeSpan::ALL).unwrap();
     engine.compact(None).unwrap();
     assert_eq!(visible_values(&engine, "m").len(), 4);
     let is_file = |file: &PathBuf| file.extension().unwrap() == "parquet";

@@ -11,8 +11,8 @@ use crate::common::{
     host_predicate, list_files_recursively, manual_clock, visible_values_in, wait_until,
 };
 use storage::{
-    Engine, EngineConfig, Environment, MonotonicClock, PolicyChange, TableName, WriteOrigin,
-    WriteRequest,
+    Engine, EngineConfig, Environment, MonotonicClock, PolicyChange, TableName, TimeSpan,
+    WriteOrigin, WriteRequest,
 };
 
 const MINUTE: i64 = 60_000_000_000;
@@ -89,7 +89,7 @@ impl TestNode {
         visible_values_in(
             &self.engine,
             &table_name(policy, measurement),
-            (i64::MIN, i64::MAX),
+            TimeSpan::ALL,
         )
     }
 
@@ -104,7 +104,7 @@ impl TestNode {
 
     /// The number of points that continuous queries see (`all_retained`), or that other queries see.
     fn rows(&self, policy: &str, measurement: &str, all_retained: bool) -> usize {
-        let (table, all_time) = (table_name(policy, measurement), (i64::MIN, i64::MAX));
+        let (table, all_time) = (table_name(policy, measurement), TimeSpan::ALL);
         let view = if all_retained {
             self.engine.read_view_with_expired(&table, all_time)
         } else {
@@ -328,13 +328,7 @@ fn compaction_drops_expired_points() {
     node.engine.expire().unwrap();
     assert_eq!(node.files("p"), (Some(FIRST_DAY * DAY), 1));
     assert_eq!(node.visible_values("p", "m").len(), 2 * 4);
-    delete(
-        &node.engine,
-        "m",
-        &host_predicate("b"),
-        (i64::MIN, i64::MAX),
-    )
-    .unwrap();
+    delete(&node.engine, "m", &host_predicate("b"), TimeSpan::ALL).unwrap();
     node.engine.compact(None).unwrap();
     assert_eq!(node.files("p"), (Some((FIRST_DAY + 3) * DAY), 1));
     assert_eq!(node.visible_values("p", "m").len(), 4);

@@ -8,7 +8,8 @@ use points::FieldType;
 use storage::{
     DeclaredType, DigestQuery, Engine, EngineConfig, FieldChange, MeasurementRename,
     MeasurementScope, NameChange, RaftEntry, RaftEntryContent, ReplicateRequest, ReplicationConfig,
-    SchemaChange, SeriesPredicate, StorageError, TableName, Version, WriteOrigin, WriteRequest,
+    SchemaChange, SeriesPredicate, StorageError, TableName, TimeSpan, Version, WriteOrigin,
+    WriteRequest,
 };
 use tempfile::TempDir;
 use test_support::random::{SplitMixRng, seeds};
@@ -24,7 +25,6 @@ const TYPES: [FieldType; 3] = [FieldType::Float, FieldType::Integer, FieldType::
 const STEPS: i64 = 120;
 const STEP_NS: i64 = 1_000_000;
 const FORWARD_NS: i64 = 20 * STEP_NS;
-const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 
 /// The schema of the model after a change. A measurement is a number.
 #[derive(Clone, Default)]
@@ -333,7 +333,7 @@ impl Simulation {
                 database: schema.database.clone(),
                 ..table(measurement)
             };
-            let actual = visible_values_in(&self.engines[node_index], &name, ALL_TIME);
+            let actual = visible_values_in(&self.engines[node_index], &name, TimeSpan::ALL);
             assert_eq!(
                 actual, expected,
                 "TEST_SEED={seed}: {measurement} on node {node_index}"
@@ -354,7 +354,7 @@ fn name_change(from: &str, to: &str, forward_ns: i64) -> NameChange {
 /// The digests by which a node compares itself with others.
 fn table_digests(engine: &Engine) -> BTreeSet<(TableName, u128)> {
     let query = DigestQuery {
-        hours: ALL_TIME,
+        hours: (i64::MIN, i64::MAX),
         cell_hours: 0,
         excluded_hours: Vec::new(),
     };
@@ -449,7 +449,7 @@ fn new_database_with_old_name_is_isolated_from_renamed_one() {
         database: "old".into(),
         ..table("m")
     };
-    assert_eq!(visible_values_in(&engine, &renamed, ALL_TIME).len(), 2);
+    assert_eq!(visible_values_in(&engine, &renamed, TimeSpan::ALL).len(), 2);
 }
 
 #[test]

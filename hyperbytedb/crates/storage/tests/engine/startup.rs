@@ -5,7 +5,7 @@ use std::fs;
 use storage::backup::recover;
 use storage::{
     Engine, EngineConfig, RaftEntry, RaftEntryContent, ReplicateRequest, ReplicationConfig,
-    StorageError, Version,
+    StorageError, TimeSpan, Version,
 };
 
 use crate::common::{batch, block_on, delete, float, host_predicate, open, visible_values, write};
@@ -99,7 +99,7 @@ fn member_run_standalone_retains_versions_and_tombstones() {
     let engine = open(directory.path(), |_| {});
     write_point(&engine, "a", 1);
     write_point(&engine, "b", 2);
-    delete(&engine, "m", &host_predicate("a"), (i64::MIN, i64::MAX)).unwrap();
+    delete(&engine, "m", &host_predicate("a"), TimeSpan::ALL).unwrap();
     for _ in 0..2 {
         engine.flush().unwrap();
         engine.compact(None).unwrap();

@@ -7,7 +7,7 @@ use crate::common::{
     ManualMonotonicClock, Value, batch, delete, float, host_predicate, open, table, visible_values,
     visible_values_between, write, write_from,
 };
-use storage::{Engine, EngineConfig, Environment, StorageError, Version, WriteOrigin};
+use storage::{Engine, EngineConfig, Environment, StorageError, TimeSpan, Version, WriteOrigin};
 
 const HOUR: i64 = 3_600_000_000_000;
 const DAY: i64 = 24 * HOUR;
@@ -155,8 +155,8 @@ fn deletes_hide_only_older_points_and_survive_restart() {
     let delete_host = |host: &str, time| {
         delete(&engine, "cpu", &host_predicate(host), time).unwrap();
     };
-    delete_host("a", (2, 3));
-    delete_host("b", (i64::MIN, i64::MAX));
+    delete_host("a", TimeSpan::new(2, 3));
+    delete_host("b", TimeSpan::ALL);
     write(&engine, batch("cpu", &[("a", 2, &[("v", Value::Int(20))])]));
     let times: Vec<(String, i64)> = visible_values(&engine, "cpu")
         .into_keys()
@@ -191,7 +191,7 @@ fn wal_replay_does_not_revive_deleted_series() {
     );
     write(&engine, points);
     let name = table("cpu");
-    delete(&engine, "cpu", &host_predicate("a"), (i64::MIN, i64::MAX)).unwrap();
+    delete(&engine, "cpu", &host_predicate("a"), TimeSpan::ALL).unwrap();
     // Without a flush, the WAL still contains the write.
     drop(engine);
     let engine = open(directory.path(), |_| ());
@@ -253,7 +253,7 @@ fn corrupt_or_missing_file_is_named_and_others_stay_readable() {
     write(&engine, batch("mem", &[("a", 1, &[("v", Value::Int(1))])]));
     engine.flush().unwrap();
     let view = engine
-        .read_view(&table("cpu"), (i64::MIN, i64::MAX))
+        .read_view(&table("cpu"), TimeSpan::ALL)
         .unwrap()
         .unwrap();
     let path = view.path(&view.files[0]);
@@ -312,7 +312,7 @@ fn wal_of_small_writes_replays_into_few_runs() {
         }
     }
     let engine = open(directory.path(), |_| ());
-    let view = engine.read_view(&table("cpu"), (i64::MIN, i64::MAX));
+    let view = engine.read_view(&table("cpu"), TimeSpan::ALL);
     let runs = view.unwrap().unwrap().runs.len();
     assert!(runs < 64, "{runs} runs");
     assert_eq!(visible_values(&engine, "cpu").len(), WRITES as usize);
@@ -365,7 +365,10 @@ fn dropped_file_is_removed_after_last_view_closes() {
     let engine = open(directory.path(), |_| ());
     write(&engine, batch("m", &[("a", 1, &[("v", Value::Int(1))])]));
     engine.flush().unwrap();
-    let view = engine.read_view(&table("m"), (0, 9)).unwrap().unwrap();
+    let view = engine
+        .read_view(&table("m"), TimeSpan::new(0, 9))
+        .unwrap()
+        .unwrap();
     let path = view.path(&view.files[0]);
     engine.drop_measurement("db", "m").unwrap();
     assert!(visible_values(&engine, "m").is_empty());
@@ -384,7 +387,10 @@ fn pending_file_removal_completes_at_next_start() {
     let engine = open(directory.path(), |_| ());
     write(&engine, batch("m", &[("a", 1, &[("v", Value::Int(1))])]));
     engine.flush().unwrap();
-    let view = engine.read_view(&table("m"), (0, 9)).unwrap().unwrap();
+    let view = engine
+        .read_view(&table("m"), TimeSpan::new(0, 9))
+        .unwrap()
+        .unwrap();
     let path = view.path(&view.files[0]);
     engine.drop_measurement("db", "m").unwrap();
     // The view outlives the engine, so nobody removes the file.
@@ -424,7 +430,7 @@ fn tombstones_are_dropped_once_they_hide_nothing() {
         0,
         "all that they hide has left the WAL and memory"
     );
-    delete(&engine, "n", &host_predicate("a"), (0, 3)).unwrap();
+    delete(&engine, "n", &host_predicate("a"), TimeSpan::new(0, 3)).unwrap();
     engine.flush().unwrap();
     assert_eq!(
         tombstone_count(&engine),
@@ -454,8 +460,11 @@ fn series_delete_adds_no_merge_window_for_other_series() {
         }
     }
     engine.flush().unwrap();
-    delete(&engine, "m", &host_predicate("a"), (0, 4)).unwrap();
-    let view = engine.read_view(&table("m"), (0, 9)).unwrap().unwrap();
+    delete(&engine, "m", &host_predicate("a"), TimeSpan::new(0, 4)).unwrap();
+    let view = engine
+        .read_view(&table("m"), TimeSpan::new(0, 9))
+        .unwrap()
+        .unwrap();
     let windows = |host: &str| {
         let filter = host_predicate(host).filter().unwrap();
         let series = view.table.select(&filter);
@@ -464,8 +473,8 @@ fn series_delete_adds_no_merge_window_for_other_series() {
         view.windows
     };
     assert_eq!(windows("b"), []);
-    assert_eq!(windows("a"), [(0, 4)]);
-    assert_eq!(view.windows, [(0, 4)]);
+    assert_eq!(windows("a"), [TimeSpan::new(0, 4)]);
+    assert_eq!(view.windows, [TimeSpan::new(0, 4)]);
 }
 
 #[test]

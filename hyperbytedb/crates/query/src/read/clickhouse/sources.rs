@@ -10,7 +10,7 @@ use arrow_select::filter::filter_record_batch;
 use chdb::{TableReader, identifier, literal};
 use points::FieldType;
 use storage::{
-    FileEntry, FileHandle, ReadView, Rows, SortedRun, StorageError, arrow_type, tag_array,
+    FileEntry, FileHandle, ReadView, Rows, SortedRun, StorageError, TimeSpan, arrow_type, tag_array,
 };
 
 use crate::read::cost::MAX_STREAMED_FILE_ROWS;
@@ -94,7 +94,7 @@ enum StreamedUnit {
     File(Arc<FileHandle>),
     Run(SortedRun),
     /// A merged time slice of a window.
-    Slice((i64, i64)),
+    Slice(TimeSpan),
 }
 
 /// The condition on times outside the windows that are merged beforehand. It names the file's own column, so that
@@ -102,17 +102,21 @@ enum StreamedUnit {
 fn time_condition_sql(view: &ReadView) -> String {
     let time_sql = |time: i64| format!("fromUnixTimestamp64Nano(toInt64({time}), 'UTC')");
     let mut conditions = Vec::new();
-    if view.files.iter().any(|file| file.min_time < view.time.0) {
-        conditions.push(format!("s.time >= {}", time_sql(view.time.0)));
+    if view
+        .files
+        .iter()
+        .any(|file| file.min_time < view.time.first)
+    {
+        conditions.push(format!("s.time >= {}", time_sql(view.time.first)));
     }
-    if view.files.iter().any(|file| file.max_time > view.time.1) {
-        conditions.push(format!("s.time <= {}", time_sql(view.time.1)));
+    if view.files.iter().any(|file| file.max_time > view.time.last) {
+        conditions.push(format!("s.time <= {}", time_sql(view.time.last)));
     }
-    for (from, to) in &view.windows {
+    for window in &view.windows {
         conditions.push(format!(
             "NOT (s.time >= {} AND s.time <= {})",
-            time_sql(*from),
-            time_sql(*to)
+            time_sql(window.first),
+            time_sql(window.last)
         ));
     }
     if conditions.is_empty() {
@@ -300,12 +304,7 @@ fn filter_by_time(
     batch: RecordBatch,
 ) -> Result<RecordBatch, ArrowError> {
     let is_selected = |time: i64| {
-        time >= view.time.0
-            && time <= view.time.1
-            && !view
-                .windows
-                .iter()
-                .any(|(from, to)| *from <= time && time <= *to)
+        view.time.contains(time) && !view.windows.iter().any(|window| window.contains(time))
     };
     if rows.times.iter().all(|time| is_selected(*time)) {
         return Ok(batch);

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use arrow_array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use arrow_schema::{Field, Schema};
 use parking_lot::Mutex;
-use storage::{Rows, SeriesId, long_work};
+use storage::{Rows, SeriesId, TimeSpan, long_work};
 
 use super::accumulate::{Accumulator, AccumulatorFactory, accumulator, from_counts};
 use super::counts::{self, KnownCounts};
@@ -48,7 +48,7 @@ struct AggregatePlan<'a> {
     fields: Arc<[Option<usize>]>,
     groups: SeriesGroups,
     rows: u64,
-    bounds: (i64, i64),
+    bounds: TimeSpan,
     /// True if rows need not be read when their number is known.
     only_counts: bool,
 }
@@ -92,19 +92,19 @@ pub fn aggregate(
 }
 
 /// The time range that covers all rows.
-fn time_bounds(units: &ScanUnits) -> (i64, i64) {
+fn time_bounds(units: &ScanUnits) -> TimeSpan {
     let view = &units.view;
-    let files = view.files.iter().map(|file| (file.min_time, file.max_time));
-    let runs = view.runs.iter().map(|run| (run.min_time, run.max_time));
+    let files = view.files.iter().map(|file| file.time_span());
+    let runs = view.runs.iter().map(|run| run.time_span());
     let (mut low, mut high) = (i64::MAX, i64::MIN);
-    for (min, max) in files.chain(runs) {
-        low = low.min(min.max(view.time.0));
-        high = high.max(max.min(view.time.1));
+    for source in files.chain(runs) {
+        low = low.min(source.first.max(view.time.first));
+        high = high.max(source.last.min(view.time.last));
     }
     if low > high {
-        (view.time.0, view.time.0)
+        TimeSpan::new(view.time.first, view.time.first)
     } else {
-        (low, high)
+        TimeSpan::new(low, high)
     }
 }
 

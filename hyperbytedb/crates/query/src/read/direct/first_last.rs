@@ -8,6 +8,7 @@ use std::sync::Arc;
 use arrow_array::Array;
 use storage::{
     ColumnId, FileHandle, FilePart, ReadView, Rows, RunPart, SeriesId, SeriesSet, SortedRun,
+    TimeSpan,
 };
 
 use super::units::{ScanUnit, ScanUnits, map_units};
@@ -66,7 +67,7 @@ pub enum EndSource {
     File(Arc<FileHandle>),
     Run(SortedRun),
     /// A time slice in which sources overlap.
-    Slice((i64, i64)),
+    Slice(TimeSpan),
 }
 
 /// Reads the rows at the ends of all series, and possibly more.
@@ -123,31 +124,31 @@ pub fn read(
 /// The sources that may contain ends and how close to the end they reach, closest first.
 pub fn sources_by_closeness(view: &ReadView, end: SeriesEnd) -> Vec<(i64, EndSource)> {
     let unmerged_ranges = view.unmerged_ranges();
-    let source_closeness = |min: i64, max: i64| {
+    let source_closeness = |source: TimeSpan| {
         let overlaps = unmerged_ranges
             .iter()
-            .filter(|(from, to)| *from <= max && min <= *to)
-            .map(|(from, to)| match end {
-                SeriesEnd::First => end.closeness(min.max(*from)),
-                SeriesEnd::Last => end.closeness(max.min(*to)),
+            .filter(|range| range.overlaps(source))
+            .map(|range| match end {
+                SeriesEnd::First => end.closeness(source.first.max(range.first)),
+                SeriesEnd::Last => end.closeness(source.last.min(range.last)),
             });
         overlaps.max()
     };
     let mut sources = Vec::new();
     for file in &view.files {
-        if let Some(closeness) = source_closeness(file.min_time, file.max_time) {
+        if let Some(closeness) = source_closeness(file.time_span()) {
             sources.push((closeness, EndSource::File(file.clone())));
         }
     }
     for run in &view.runs {
-        if let Some(closeness) = source_closeness(run.min_time, run.max_time) {
+        if let Some(closeness) = source_closeness(run.time_span()) {
             sources.push((closeness, EndSource::Run(run.clone())));
         }
     }
     for slice in view.merge_slices() {
         let closest_time = match end {
-            SeriesEnd::First => slice.0,
-            SeriesEnd::Last => slice.1,
+            SeriesEnd::First => slice.first,
+            SeriesEnd::Last => slice.last,
         };
         sources.push((end.closeness(closest_time), EndSource::Slice(slice)));
     }
@@ -265,8 +266,8 @@ pub fn read_run_ends(unit: &RunPart, end: SeriesEnd, columns: &[ColumnId]) -> Op
 }
 
 /// Returns true if each series has a row outside the windows with a value in every column.
-fn covers_all_series(rows: &Rows, series: usize, windows: &[(i64, i64)]) -> bool {
-    let is_merged = |time: &i64| windows.iter().any(|(from, to)| from <= time && time <= to);
+fn covers_all_series(rows: &Rows, series: usize, windows: &[TimeSpan]) -> bool {
+    let is_merged = |time: &i64| windows.iter().any(|window| window.contains(*time));
     if rows.times.iter().any(is_merged) {
         return false;
     }
@@ -312,8 +313,8 @@ mod tests {
     fn covers_all_series_needs_value_in_each_series() {
         let input = rows(vec![1, 2], vec![Some(1), Some(2)]);
         assert!(covers_all_series(&input, 2, &[]));
-        assert!(covers_all_series(&input, 2, &[(1, 9)]));
-        assert!(!covers_all_series(&input, 2, &[(-1, 0)]));
+        assert!(covers_all_series(&input, 2, &[TimeSpan::new(1, 9)]));
+        assert!(!covers_all_series(&input, 2, &[TimeSpan::new(-1, 0)]));
         assert!(!covers_all_series(&input, 3, &[]));
         assert!(!covers_all_series(
             &rows(vec![1, 2], vec![Some(1), None]),

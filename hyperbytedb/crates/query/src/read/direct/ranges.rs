@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::RecordBatch;
-use storage::{Engine, SeriesId, SeriesIndex};
+use storage::{Engine, SeriesId, SeriesIndex, TimeSpan};
 
 use super::groups::{NO_GROUP, SeriesGroups};
 use super::rows::read_sorted_rows;
@@ -207,21 +207,21 @@ impl RangeReader {
         if self.scan.descending {
             slices.reverse();
         }
-        let new_range = |(min, max): (i64, i64), rows_max| BatchRange {
+        let new_range = |time: TimeSpan, rows_max| BatchRange {
             groups: range.groups.clone(),
-            time: TimeBounds { min, max },
+            time: time.into(),
             rows_max,
         };
         match (&self.scan.output, slices.as_slice()) {
             // The first slice is usually sufficient. If it is not, the rest is split again.
-            (ScanOutput::Rows { limit: Some(_), .. }, [first, .., last]) => {
+            (ScanOutput::Rows { limit: Some(_), .. }, [head, .., tail]) => {
                 let rest = if self.scan.descending {
-                    (last.0, first.0 - 1)
+                    TimeSpan::new(tail.first, head.first - 1)
                 } else {
-                    (first.1 + 1, last.1)
+                    TimeSpan::new(head.last + 1, tail.last)
                 };
                 let larger = range.rows_max.saturating_mul(GROWTH_FACTOR).min(RANGE_ROWS);
-                vec![new_range(*first, range.rows_max), new_range(rest, larger)]
+                vec![new_range(*head, range.rows_max), new_range(rest, larger)]
             }
             _ => slices
                 .into_iter()

@@ -2,6 +2,7 @@
 //! there are many buckets, most of them empty.
 
 use foldhash::{HashMap, HashMapExt};
+use storage::TimeSpan;
 
 use crate::scan::BucketInterval;
 
@@ -43,14 +44,14 @@ impl SlotTable {
         groups: usize,
         window: Option<BucketInterval>,
         rows: u64,
-        bounds: (i64, i64),
+        bounds: TimeSpan,
         min_time: i64,
     ) -> Self {
         let (origin, buckets) = match window {
             None => (min_time, 1),
             Some(window) => {
-                let origin = bucket_start(window, bounds.0);
-                let span = i128::from(bounds.1) - i128::from(origin);
+                let origin = bucket_start(window, bounds.first);
+                let span = i128::from(bounds.last) - i128::from(origin);
                 let buckets = (span / i128::from(window.every) + 1).max(1);
                 (origin, usize::try_from(buckets).unwrap_or(usize::MAX))
             }
@@ -177,7 +178,7 @@ mod tests {
     fn slots_cover_full_i64_time_range() {
         let every = 1 << 60;
         let window = Some(BucketInterval { every, offset: 0 });
-        let mut slots = SlotTable::new(2, window, 100, (i64::MIN, i64::MAX), 0);
+        let mut slots = SlotTable::new(2, window, 100, TimeSpan::ALL, 0);
         let times = [i64::MIN, 0, i64::MAX];
         let mut assigned = Vec::new();
         for group in [0, 1] {
@@ -195,8 +196,8 @@ mod tests {
             every: 10,
             offset: 0,
         });
-        let mut dense = SlotTable::new(2, window, 0, (0, 99), 0);
-        let mut sparse = SlotTable::new(2, window, 5, (0, i64::MAX), 0);
+        let mut dense = SlotTable::new(2, window, 0, TimeSpan::new(0, 99), 0);
+        let mut sparse = SlotTable::new(2, window, 5, TimeSpan::new(0, i64::MAX), 0);
         for (group, time) in [(0, 5), (1, 5), (0, 17), (1, 9), (0, 3)] {
             let (a, b) = (dense.bucket(time).0, sparse.bucket(time).0);
             assert_eq!(dense.slot(group, a), sparse.slot(group, b));

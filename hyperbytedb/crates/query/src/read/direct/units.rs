@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use storage::long_work;
 use storage::{
     ColumnId, Engine, FilePart, MergePart, ReadPlan, ReadView, Rows, RunPart, SeriesId, SeriesSet,
-    StorageError,
+    StorageError, TimeSpan,
 };
 
 use super::counts;
@@ -36,7 +36,7 @@ pub enum ScanUnit {
     Merge(MergePart),
     Run(RunPart),
     /// A time slice in which sources overlap.
-    Slice((i64, i64)),
+    Slice(TimeSpan),
 }
 
 /// Everything that is necessary to read units.
@@ -233,7 +233,7 @@ impl ScanUnits {
     pub fn read_slice(
         &self,
         view: &ReadView,
-        slice: (i64, i64),
+        slice: TimeSpan,
         budget: &ScanBudget,
     ) -> Result<Arc<Rows>, QueryError> {
         let rows = view.merge_slice(slice, &self.layout.column_ids())?;

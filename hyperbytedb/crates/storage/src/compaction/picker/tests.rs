@@ -206,9 +206,9 @@ proptest! {
     ) {
         let (model, is_correct) = run_history(&writes, target_bytes);
         prop_assert!(is_correct && model.is_correct());
-        let mut times: Vec<(i64, i64)> = model.infos().iter().map(FileInfo::time).collect();
+        let mut times: Vec<TimeSpan> = model.infos().iter().map(FileInfo::time).collect();
         times.sort_unstable();
-        prop_assert!(times.windows(2).all(|pair| pair[0].1 < pair[1].0), "{:?}", times);
+        prop_assert!(times.windows(2).all(|pair| pair[0].last < pair[1].first), "{:?}", times);
         let limits = limits(false, target_bytes);
         let picker = Picker {
             files: &model.infos(), now_ms: u64::MAX, keep_versions: false, limits: &limits,

@@ -186,7 +186,7 @@ fn point_map(rows: &Rows) -> PointMap {
 
 fn read_all(data: &DataFiles, file: &FileEntry, index: &SeriesIndex) -> Rows {
     let footer = data.footer(file).unwrap();
-    let all_time = (i64::MIN, i64::MAX);
+    let all_time = TimeSpan::ALL;
     let ranges = crate::parquet::read::select_rows(&footer, all_time, index, None);
     let projection: Vec<(ColumnId, String)> = (0..)
         .zip(columns())
@@ -289,9 +289,9 @@ fn check(seed: u64, with_long_series: bool, files: usize, max_rows: u64, group_r
     let run = source(false, &mut rng);
     let tombstones: Vec<_> = (0..rng.below_u64(4)).map(|_| tombstone(&mut rng)).collect();
     let time = match rng.below_u64(3) {
-        0 => (10, 33),
-        1 => (10, i64::MAX),
-        _ => (i64::MIN, i64::MAX),
+        0 => TimeSpan::new(10, 33),
+        1 => TimeSpan::new(10, i64::MAX),
+        _ => TimeSpan::ALL,
     };
     expected.push(run.clone());
     let sources: Vec<&Rows> = expected.iter().collect();

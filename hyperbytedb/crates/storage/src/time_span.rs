@@ -1,0 +1,95 @@
+//! The range of time that files, reads and deletes are described by.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// A range of time in nanoseconds since 1970, both ends included. It is empty if `first > last`.
+///
+/// Spans sort by `first`, then by `last`. They are stored, sent and printed as the pair `(first, last)`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "(i64, i64)", into = "(i64, i64)")]
+pub struct TimeSpan {
+    pub first: i64,
+    pub last: i64,
+}
+
+impl TimeSpan {
+    pub const ALL: Self = Self::new(i64::MIN, i64::MAX);
+
+    #[inline]
+    #[must_use]
+    pub const fn new(first: i64, last: i64) -> Self {
+        Self { first, last }
+    }
+
+    #[inline]
+    #[must_use]
+    pub fn is_empty(self) -> bool {
+        self.first > self.last
+    }
+
+    #[inline]
+    #[must_use]
+    pub fn contains(self, time: i64) -> bool {
+        self.first <= time && time <= self.last
+    }
+
+    /// Returns true if `other` reaches beyond neither end.
+    #[inline]
+    #[must_use]
+    pub fn covers(self, other: Self) -> bool {
+        self.first <= other.first && other.last <= self.last
+    }
+
+    /// Returns true if neither span ends before the other starts, which can also hold for an empty span.
+    #[inline]
+    #[must_use]
+    pub fn overlaps(self, other: Self) -> bool {
+        self.first <= other.last && other.first <= self.last
+    }
+
+    /// The times that are in both spans; may be empty.
+    #[inline]
+    #[must_use]
+    pub fn intersect(self, other: Self) -> Self {
+        Self::new(self.first.max(other.first), self.last.min(other.last))
+    }
+
+    /// The span from the earlier start to the later end.
+    #[inline]
+    #[must_use]
+    pub fn hull(self, other: Self) -> Self {
+        Self::new(self.first.min(other.first), self.last.max(other.last))
+    }
+}
+
+impl From<(i64, i64)> for TimeSpan {
+    fn from((first, last): (i64, i64)) -> Self {
+        Self { first, last }
+    }
+}
+
+impl From<TimeSpan> for (i64, i64) {
+    fn from(span: TimeSpan) -> Self {
+        (span.first, span.last)
+    }
+}
+
+impl fmt::Debug for TimeSpan {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        (self.first, self.last).fmt(formatter)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn span_is_serialized_as_pair() {
+        let span = TimeSpan::new(-1, 2);
+        assert_eq!(serde_json::to_string(&span).unwrap(), "[-1,2]");
+        assert_eq!(serde_json::from_str::<TimeSpan>("[-1,2]").unwrap(), span);
+    }
+}
