@@ -4,7 +4,7 @@
 //! `cargo bench --workspace --bench layers`
 //!
 //! With `COST_ONLY=KIND,routes|layers,COUNT`, it sends COUNT requests of one kind and measures no time. Two such runs
-//! with different counts under `valgrind --tool=callgrind` yield the instructions per request.
+//! with different counts under `valgrind --tool=callgrind` give the instruction count per request.
 
 // A bench prints its results, and panics if it cannot run.
 #![allow(clippy::print_stdout, clippy::unwrap_used)]
@@ -103,7 +103,7 @@ async fn serve(service: HttpService) -> SocketAddr {
     address
 }
 
-/// The routes, with only the layer that reads bodies above them.
+/// Calls the routes directly, without any layer except for reading the body.
 async fn routes_alone(
     routes: Dispatcher,
     request: Request<Incoming>,
@@ -163,7 +163,7 @@ fn print(name: &str, bare: Vec<Duration>, layered: Vec<Duration>) {
     );
 }
 
-/// The measured requests, and the number of pairs of each.
+/// The benchmark cases: a name, the number of request pairs to time, and a factory for the requests.
 fn kinds() -> [(&'static str, usize, Make); 6] {
     let query = |select: &str, tags: &str, hours: i64| {
         let end = T0 + hours * 3_600_000_000_000;

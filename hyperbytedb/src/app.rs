@@ -1,8 +1,8 @@
 //! Assembles a node from its configuration and runs it.
 //!
 //! This is the only place that wires the parts together; `stack` gives the order of the layers, with the reasons. A
-//! request that can be refused by its head alone is refused before its body is read, and the routes check again
-//! whatever may have changed since. Health probes bypass all limits (`http::class_of`).
+//! request that can be refused by its headers alone is refused before its body is read, and the routes check again
+//! whatever may have changed since. Health probes bypass all limits (`http::request_class`).
 //!
 //! On SIGTERM the node stops accepting connections and closes idle ones. Running requests get
 //! `server.shutdown_grace_secs` to finish, and those that do not are logged. Datagrams that have arrived are written,
@@ -61,7 +61,7 @@ use crate::http::{
     metric_label, request_class,
 };
 
-/// The number of unfinished requests that a shutdown logs.
+/// The maximum number of unfinished requests that a shutdown logs.
 const MAX_LOGGED_REQUESTS: usize = 20;
 
 /// A node, ready to serve requests.
@@ -70,7 +70,7 @@ pub struct App {
     engine: Arc<Engine>,
     http: HttpService,
     in_flight: InFlight,
-    /// The time that requests get to finish after a signal to stop.
+    /// The time that requests get to finish after a shutdown signal.
     shutdown_grace: Duration,
     flush_on_shutdown: bool,
     /// The background workers.
@@ -81,7 +81,7 @@ pub struct App {
     replication_server: Option<JoinHandle<()>>,
 }
 
-/// The reason why a node did not start, or stopped.
+/// An error that prevents a node from starting, or stops it.
 #[derive(Debug, thiserror::Error)]
 pub enum AppError {
     #[error("{0}")]
@@ -100,7 +100,7 @@ pub enum AppError {
     ReplicationServer(#[from] ReplicationServerError),
     #[error("{0}")]
     FirstStart(#[from] FirstStartError),
-    /// A data directory of InfluxDB, whose files would be mixed up with the new ones.
+    /// The directory belongs to InfluxDB; using it would mix the files of both servers.
     #[error(
         "{} is an InfluxDB directory: start this server with empty directories, then copy the schema and \
          the points with `hyperbytedb migrate run --from DIRECTORY`, where DIRECTORY holds InfluxDB's meta, data and wal",
@@ -190,7 +190,7 @@ impl App {
         })
     }
 
-    /// Serves requests until a signal to stop arrives, then finishes the running requests and flushes.
+    /// Serves requests until a shutdown signal arrives, then finishes the running requests and flushes.
     pub async fn run(self) {
         tracing::info!("listening on {}", self.server.url());
         daemon::supervisor::notify_ready();
@@ -338,13 +338,13 @@ struct SharedComponents {
 }
 
 impl SharedComponents {
-    /// Applies schema changes.
+    /// A handle for applying schema changes.
     fn changes(&self) -> SchemaChanger {
         SchemaChanger::new(self.engine.clone(), self.cluster.clone())
     }
 }
 
-/// The users, whose old hashes are replaced in the background.
+/// Builds the authenticator, which upgrades outdated password hashes in the background.
 fn build_users(config: &Config, components: &SharedComponents) -> Authenticator {
     let changes = components.changes();
     Authenticator::new(
@@ -364,7 +364,7 @@ fn build_users(config: &Config, components: &SharedComponents) -> Authenticator 
     )
 }
 
-/// The services that answer requests after all layers.
+/// The services that handle requests below all middleware layers.
 pub struct NodeServices {
     components: SharedComponents,
     users: Arc<Authenticator>,
@@ -484,7 +484,7 @@ impl NodeServices {
     }
 }
 
-/// The query service, its reader and its limits.
+/// Builds the query service with its reader and limits.
 fn query_service(
     config: &Config,
     components: &SharedComponents,
@@ -523,7 +523,7 @@ fn query_service(
     QueryService::new(parts, limits)
 }
 
-/// The layers of a request, outermost first.
+/// Builds the middleware stack, outermost layer first.
 pub fn stack<In>(
     config: &Config,
     in_flight: InFlight,
@@ -561,7 +561,7 @@ where
         .layer(DrainLayer::new(body_limits))
         // The only place where errors of the layers below become responses.
         .layer(HandleErrorLayer)
-        // Above the limits, so that a foreign page cannot use them up.
+        // Above the limits, so that a cross-origin web page cannot use them up.
         .layer(CheckOriginLayer::new(
             settings::origin_policy(&config.server),
             HttpOriginGuard::new(config, gate.engine.clone()),
@@ -577,7 +577,7 @@ where
             settings::peers(config),
             |error| HttpError::from(error).to_response(ResponseFormat::default()),
         ))
-        // Above the limits of requests: a slow sender must not occupy a slot that a complete request could use.
+        // Above the concurrency limits: a slow sender must not occupy a slot that a complete request could use.
         .layer(ReceiveLayer::new(body_limits))
         // Above load shedding, so that a write keeps its slot after its client has timed out.
         .layer(TimeoutLayer::new(

@@ -140,7 +140,7 @@ fn check_restore_target(matches: &ArgMatches) -> Result<(), clap::Error> {
     })
 }
 
-/// Redacts the arguments and variables that an error of the command line quotes.
+/// Redacts credentials in the arguments and environment variables that a parse error quotes.
 fn redact_secrets(mut error: clap::Error) -> clap::Error {
     for kind in [
         ContextKind::InvalidValue,
@@ -165,7 +165,7 @@ fn uses_default_url(matches: &ArgMatches) -> bool {
     }
 }
 
-/// Sets the default node of the commands to a URL with its certificate.
+/// Builds the command line with the given URL and certificate as the defaults of `--url` and `--ca`.
 fn command_with_default_url((url, certificate): (String, Option<String>)) -> clap::Command {
     // Leaked, because clap needs them for the life of the process.
     let url: &'static str = url.leak();
@@ -179,7 +179,7 @@ fn command_with_default_url((url, certificate): (String, Option<String>)) -> cla
     })
 }
 
-/// Runs the command of this process.
+/// Runs the command given on the command line.
 #[must_use]
 pub fn run() -> ExitCode {
     let arguments = parse();
@@ -314,7 +314,7 @@ mod tests {
         }
     }
 
-    /// Every option of every command, with the words of its command.
+    /// Every option of every command, each with the full name of its command.
     fn all_options() -> Vec<(String, clap::Arg)> {
         let mut root = Arguments::command();
         root.build();

@@ -14,7 +14,7 @@ use arrows::LayerRules;
 /// From bottom to top: an entry may use those in earlier rows.
 type Levels = &'static [&'static [&'static str]];
 
-/// The modules of each directory.
+/// The module layers of each source directory.
 const MODULES: &[(&str, Levels)] = &[
     ("src", &[&["http"], &["app"]]),
     (
@@ -69,11 +69,11 @@ fn modules_depend_only_on_lower_layers() {
     }
 }
 
-/// The crates that only make sense in a whole process.
+/// The crates that are only useful to an executable, not to a core library.
 const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
 
-/// Each library below the program, and the other libraries that it may use. Those of the subcommands (`client`,
-/// `import`, `migrate`, `commands`) use none of the server's, and the other way round.
+/// Each library crate with the other libraries that it may use. The libraries of the subcommands (`client`, `import`,
+/// `migrate`, `commands`) use none of the server's, and vice versa.
 #[rustfmt::skip]
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("chdb", &[]),
@@ -128,7 +128,8 @@ fn crates_use_what_stands_below_them() {
         let listed = ALLOWED_DEPENDENCIES
             .iter()
             .find(|(listed, _)| *listed == name);
-        let (_, allowed) = listed.unwrap_or_else(|| panic!("{name} is missing in CRATES"));
+        let (_, allowed) =
+            listed.unwrap_or_else(|| panic!("{name} is missing from ALLOWED_DEPENDENCIES"));
         for used in dependencies(&name) {
             let used = used.as_str();
             assert!(

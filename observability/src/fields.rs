@@ -53,7 +53,7 @@ impl LineVisitor<'_> {
     }
 }
 
-/// Returns true if the text looks the same between quotes, so that nothing in it can be mistaken for another field.
+/// Returns true if the text needs no escaping between quotes, so nothing in it can be mistaken for another field.
 fn is_plain(text: &str) -> bool {
     text.bytes()
         .all(|byte| matches!(byte, b' '..=b'~') && !matches!(byte, b'"' | b'\\'))
@@ -115,7 +115,7 @@ mod tests {
         }
     }
 
-    /// The lines that the given layer logs for some spans and events.
+    /// Logs some spans and events, with [`PlainFields`] if `plain` is set, and returns the output.
     fn lines(plain: bool) -> String {
         let log = LogBuffer::default();
         let layer = tracing_subscriber::fmt::layer()

@@ -19,8 +19,8 @@ use tracing_subscriber::registry::LookupSpan;
 /// The maximum length of an attribute's text in bytes.
 const MAX_TEXT_BYTES: usize = 1024;
 
-/// The layer that passes the given fraction of traces to `queue`. Spans carry only their own fields: log events may
-/// quote user data, so an error event does no more than mark its span as failed.
+/// Creates a layer that passes the given fraction of traces to `queue`. Spans carry only their own fields: log events
+/// may quote user data, so an error event only marks its span as failed.
 pub(crate) fn layer<S>(
     queue: impl SpanProcessor + 'static,
     service: &'static str,
@@ -48,8 +48,8 @@ where
         .with_tracked_inactivity(false)
 }
 
-/// Marks root spans as those of a server, and truncates texts before they wait in the queue: clients choose the
-/// length of some.
+/// Marks root spans as server spans, and truncates text attributes before they are queued, because clients control the
+/// length of some of them.
 #[derive(Debug)]
 struct SpanNormalizer<P>(P);
 

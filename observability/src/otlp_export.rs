@@ -21,9 +21,9 @@ const BATCH_DELAY: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of attempts to send spans.
 const MAX_ATTEMPTS: usize = 5;
-/// The pause after the first failed attempt. It doubles with each further one.
+/// The backoff after the first failed attempt. It doubles with each further one.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
-/// The time for all attempts and their pauses.
+/// The total time allowed for all attempts, including backoffs.
 const EXPORT_DEADLINE: Duration = Duration::from_secs(40);
 
 /// A collector's address.
@@ -87,7 +87,7 @@ impl Exporter {
             .with_timeout(EXPORT_DEADLINE)
             .build()
             .map_err(std::io::Error::other)?;
-        // A worker, so that the client notices between batches when the collector closes an idle connection.
+        // Has a worker thread, so that the client notices between batches when the collector closes an idle connection.
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("otlp")

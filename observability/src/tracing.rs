@@ -99,7 +99,7 @@ where
 /// Checks a collector's URL.
 ///
 /// # Errors
-/// A description of the error.
+/// When the URL is invalid.
 pub fn check_endpoint(endpoint: &str) -> Result<(), String> {
     CollectorEndpoint::parse(endpoint).map(|_| ())
 }
@@ -107,7 +107,7 @@ pub fn check_endpoint(endpoint: &str) -> Result<(), String> {
 /// Checks a level or filter.
 ///
 /// # Errors
-/// A description of the error.
+/// When the text is neither a level nor a valid filter.
 pub fn check_level(level: &str) -> Result<(), String> {
     parse_filter(level).map(|_| ())
 }
@@ -116,7 +116,7 @@ fn parse_filter(level: &str) -> Result<EnvFilter, String> {
     if level.trim().is_empty() {
         return Err("must not be empty".to_string());
     }
-    // A word that is not a level would count as the name of a crate, which is certainly a mistake.
+    // A word that is not a level would be parsed as the name of a crate, which is certainly a mistake.
     let is_word = level.bytes().all(|byte| byte.is_ascii_alphanumeric());
     if is_word
         && level

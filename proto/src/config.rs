@@ -86,7 +86,7 @@ crate::section! {
         pub feed_retain_max_age_secs: u64 = 86_400,
         /// Maximum difference in milliseconds between a node's clock and the cluster time.
         pub max_clock_skew_ms: u64 = 10_000,
-        /// Form a new cluster only when all its nodes are up, instead of a majority.
+        /// Require all nodes, not just a majority, to be up before a new cluster is formed.
         pub found_with_all: bool = false,
         /// Maximum size in bytes of a replication request to another node, before compression.
         pub replication_max_coalesce_body_bytes: usize = 8 << 20,
@@ -251,7 +251,7 @@ impl Cluster {
         self.subdirectory(&self.raft_dir, "raft")
     }
 
-    /// The directory of the cursors.
+    /// The directory of the replication cursors.
     #[must_use]
     pub fn state_dir(&self) -> String {
         self.subdirectory("", "state")
@@ -264,8 +264,8 @@ impl Cluster {
         }
     }
 
-    /// The maximum size of a peer's request after decompression, in bytes. It always admits at least one entry:
-    /// otherwise that entry would be sent again for ever, and block all later ones.
+    /// The maximum size of a peer's request after decompression, in bytes. It is always large enough for one entry:
+    /// otherwise that entry would be resent forever and block all later ones.
     #[must_use]
     pub fn body_limit_bytes(&self) -> usize {
         let limit = match self.replicate_body_limit_bytes {

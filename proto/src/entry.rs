@@ -1,5 +1,5 @@
-//! The header of a WAL entry in format 2, as far as replication needs it. The rest belongs to the storage engine, and
-//! is sent unchanged.
+//! The parts of a WAL entry header (format 2) that replication needs. The payload belongs to the storage engine and is
+//! sent unchanged.
 //!
 //! All numbers are little-endian: format (1 byte, 2), version (8), flags (1), kind (1), origin node (8), origin WAL
 //! (8), origin position (8), position of the previous local entry (8), schema index (8), database and policy (each as a
@@ -10,9 +10,9 @@ use crate::ids::{LogId, NodeId};
 
 /// The supported format.
 pub const FORMAT: u8 = 2;
-/// Another node accepted the entry, so it is not sent to others.
+/// The flag for an entry that another node accepted. Such entries are not replicated further.
 pub const REPLICATED: u8 = 1;
-/// The number of bytes before the names.
+/// The size of the fixed part of the header, which precedes the names.
 pub const FIXED_BYTES: usize = 1 + 8 + 1 + 1 + 5 * 8;
 /// The maximum length of a name in bytes.
 pub const MAX_NAME_BYTES: usize = 64 << 10;
@@ -24,7 +24,7 @@ pub enum EntryKind {
     Batch,
     /// Rows with their own versions.
     Rows,
-    /// No payload: only the position of the origin counts.
+    /// No payload; it only advances the origin's position.
     Marker,
     /// One batch that a migration has copied, with a version of its own.
     Migrated,
@@ -71,7 +71,7 @@ pub struct EntryHeader<'a> {
     pub payload: &'a [u8],
 }
 
-/// The reason why bytes are not a valid entry.
+/// An error in decoding an entry header.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
     #[error("entry header is truncated after {0} bytes")]
@@ -135,7 +135,7 @@ impl<'a> EntryHeader<'a> {
         self.flags & REPLICATED != 0
     }
 
-    /// The time of its version in milliseconds since 1970.
+    /// The timestamp of the entry's version, in milliseconds since 1970.
     #[must_use]
     pub fn version_millis(&self) -> u64 {
         self.version >> 22
@@ -264,7 +264,7 @@ mod tests {
         );
     }
 
-    /// The offsets of the fields must not change, since WALs on disk and older nodes contain them.
+    /// The field offsets must not change, because existing WALs and older nodes depend on them.
     #[test]
     fn header_layout_is_stable() {
         let header = EntryHeader {

@@ -4,7 +4,7 @@
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
-/// The key in a status' metadata that contains the code as text. A status without it comes from the library.
+/// The gRPC metadata key that holds the error code. A status without it was created by tonic itself.
 pub const CODE_HEADER: &str = "x-hyperbytedb-code";
 
 macro_rules! codes {
@@ -53,7 +53,7 @@ codes! {
     OutcomeUnknown = "outcome_unknown", Aborted, 503;
     /// The receiver is not the leader.
     NotLeader = "not_leader", FailedPrecondition, 503;
-    /// The other process of the node does not answer.
+    /// The other process of the node is unreachable.
     DatabaseDown = "database_down", Unavailable, 503;
     ReplicatorDown = "replicator_down", Unavailable, 503;
     /// The receiver is not ready yet: retry.
@@ -82,11 +82,11 @@ codes! {
     Superseded = "superseded", Cancelled, 409;
     /// A message violates the protocol.
     Malformed = "malformed", InvalidArgument, 400;
-    /// The requested change of members is not possible.
+    /// The requested membership change is not possible.
     MembersRefused = "members_refused", FailedPrecondition, 400;
-    /// The schema rejects a change, for instance because a database, policy or user exists or does not.
+    /// A schema change was rejected, for instance because a database, policy or user already exists or is missing.
     SchemaRefused = "schema_refused", FailedPrecondition, 400;
-    /// This version does not know the change.
+    /// This version does not support the kind of schema change.
     UnknownChange = "unknown_change", Unimplemented, 400;
     /// A disk failed.
     Storage = "storage", DataLoss, 500;
@@ -94,7 +94,7 @@ codes! {
 }
 
 impl ErrorCode {
-    /// The code with a given text.
+    /// Parses the text form of a code.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|code| code.text() == text)

@@ -3,7 +3,7 @@
 //! `Content-Encoding: zstd`.
 //!
 //! A request covers the positions `(after, through]` of the origin's WAL. Positions without an entry in the body belong
-//! to foreign entries.
+//! to entries that the origin received from other nodes.
 
 use std::io::Read;
 
@@ -18,7 +18,7 @@ pub const ZSTD: &str = "zstd";
 pub const COMPRESSION_THRESHOLD: usize = 4 << 10;
 /// The maximum number of entries in a body.
 pub const MAX_ENTRIES: usize = 4096;
-/// Higher levels save little, and cost processor time of the sender.
+/// Higher levels save little and cost the sender CPU time.
 const ZSTD_LEVEL: i32 = 1;
 
 /// The names of headers, in lower case as in HTTP/2.
@@ -31,9 +31,9 @@ pub mod header {
     pub const ORIGIN_NODE: &str = "x-hyperbytedb-origin-node";
     /// The id of the WAL that the entries come from, 16 hexadecimal digits.
     pub const ORIGIN_LOG: &str = "x-hyperbytedb-origin-log";
-    /// The position that the receiver must have reached before, in decimal.
+    /// The position that the receiver must already have reached, in decimal.
     pub const AFTER: &str = "x-hyperbytedb-after";
-    /// The position that the receiver has reached afterwards, in decimal.
+    /// The position that the receiver reaches by storing the request, in decimal.
     pub const THROUGH: &str = "x-hyperbytedb-through";
     /// The cluster of the sender, 32 hexadecimal digits; absent if it does not know one yet.
     pub const CLUSTER: &str = "x-hyperbytedb-cluster";
@@ -65,7 +65,7 @@ pub struct EncodedBody {
     pub is_compressed: bool,
 }
 
-/// The reason why bytes are not a valid body.
+/// An error in encoding or decoding a body.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     #[error("the body is truncated in entry {0}")]
@@ -119,7 +119,7 @@ pub fn encode(frames: &[Frame]) -> Result<EncodedBody, FrameError> {
 /// Decodes the entries of a body with at most `max_bytes` bytes after decompression. The entries share its memory.
 ///
 /// # Errors
-/// A description of the error; no entry of the body may be used then.
+/// When the body is malformed or too large. None of its entries may be used then.
 pub fn decode(
     body: Bytes,
     is_compressed: bool,
@@ -177,7 +177,7 @@ fn decompress(body: &[u8], max_bytes: usize) -> Result<Bytes, FrameError> {
 fn read_varint(bytes: &[u8], offset: &mut usize, index: usize) -> Result<u64, FrameError> {
     let mut rest = &bytes[*offset..];
     let number = decode_varint(&mut rest).map_err(|_| match bytes.len() - *offset {
-        // Ten bytes hold any number, so with that many the only fault is an overflow.
+        // Any varint fits in ten bytes, so with that many left the error must be an overflow.
         0..10 => FrameError::TooShort(index),
         _ => FrameError::VarintOverflow(index),
     })?;

@@ -5,10 +5,10 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The highest id of a node, since versions have 10 bits for it.
+/// The highest node id, because a version has 10 bits for it.
 pub const MAX_NODE_ID: u32 = 1023;
 
-/// Set by the operator, and part of every version; 1 to [`MAX_NODE_ID`], 0 for unknown.
+/// A node's id, set by the operator and part of every version: 1 to [`MAX_NODE_ID`], or 0 if unknown.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
 )]
@@ -20,7 +20,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// The error for a text that is not a valid id.
+/// The error for an invalid id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a valid id: expected {expected_digits} hexadecimal digits")]
 pub struct ParseIdError {
@@ -66,7 +66,7 @@ random_id! {
     DbId
 }
 random_id! {
-    /// The id of a WAL, without which positions have no meaning. 0: unknown.
+    /// The id of a WAL. Positions are only meaningful together with it. 0: unknown.
     LogId
 }
 random_id! {
@@ -79,7 +79,7 @@ random_id! {
 pub struct ClusterId(pub [u8; 16]);
 
 impl ClusterId {
-    /// Reads the form that messages contain.
+    /// Parses the 16-byte form used in messages.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         bytes.try_into().ok().map(Self)

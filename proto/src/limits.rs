@@ -11,21 +11,21 @@ pub const MAX_MESSAGE_BYTES: usize = 64 << 20;
 pub const MAX_CHUNK_BYTES: usize = 1 << 20;
 /// The maximum size of an entry in Raft's log.
 pub const MAX_CHANGE_BYTES: usize = 32 << 20;
-/// The maximum number of unprocessed bytes of a Follow.
+/// The maximum number of unprocessed bytes in a `Follow` stream.
 pub const FOLLOW_WINDOW_BYTES: u64 = 8 << 20;
-/// The maximum number of entries in an Apply.
+/// The maximum number of entries in an `Apply` request.
 pub const MAX_APPLY_ENTRIES: usize = 1024;
 /// The maximum number of watermarks, and of gaps, in one message.
 pub const MAX_WATERMARKS: usize = 4096;
-/// The maximum number of continuous queries' last runs in one message.
+/// The maximum number of last-run records of continuous queries in one message.
 pub const MAX_LAST_RUNS: usize = 10_000;
-/// The maximum length of the error of a continuous query's run.
+/// The maximum length of the error message of a continuous query run.
 pub const MAX_RUN_ERROR_BYTES: usize = 1024;
 /// The maximum number of measurements in one request for digests.
 pub const MAX_SCOPES: usize = 4096;
 /// The maximum number of hours that a digest may leave out.
 pub const MAX_EXCLUDED_HOURS: usize = 128;
-/// The maximum number of series in one message of anti-entropy.
+/// The maximum number of series in one anti-entropy message.
 pub const MAX_SERIES: usize = 65_536;
 /// The maximum number of members and peers in one message.
 pub const MAX_MEMBERS: usize = crate::config::MAX_MEMBERS;
@@ -35,7 +35,7 @@ pub const MAX_DESTINATIONS: usize = 256;
 /// The maximum number of fields that one statement drops.
 pub const MAX_FIELDS: usize = 1024;
 
-/// Messages with limits.
+/// A message with size limits that the receiver must check.
 pub trait CheckLimits {
     /// # Errors
     /// [`ErrorCode::Malformed`], with the name of the part that is too long.
@@ -86,11 +86,11 @@ impl CheckLimits for v1::ApplyRequest {
         check_limit("entries", self.entries.len(), MAX_APPLY_ENTRIES)?;
         for entry in &self.entries {
             if entry.at.is_none() || entry.payload.is_none() {
-                return Err(malformed("an entry without position or payload".into()));
+                return Err(malformed("Raft entry has no position or payload".into()));
             }
             check_optional_id("request_id", &entry.request_id)?;
         }
-        // Changes were checked before they were committed. Rejecting one now would block all later ones for ever.
+        // Changes were checked before they were committed. Rejecting one now would block all later ones forever.
         Ok(())
     }
 }
@@ -132,7 +132,7 @@ impl CheckLimits for v1::ProposeRequest {
                 change.encoded_len()
             ))),
             Some(change) => change.check(),
-            None => Err(malformed("a proposal without a change".into())),
+            None => Err(malformed("proposal contains no change".into())),
         }
     }
 }

@@ -26,13 +26,13 @@
 //! 3. A routine session at the configured interval, with each peer in turn.
 //!
 //! Routine sessions skip hours with unflushed points, which differ while replication is under way, and hours that are
-//! about to expire. A session that fills the node or closes a gap must miss nothing, so both nodes flush first and it
-//! includes those hours.
+//! about to expire. An initial sync, or a session that closes a gap, must miss nothing, so both nodes flush first and
+//! those hours are included.
 //!
 //! # Tombstones
 //!
 //! A node that had discarded a tombstone could fetch the deleted points from a peer that still has them. `purge`
-//! therefore lets tombstones go only when every member has all older writes and deletes, and orders that step through
+//! therefore discards tombstones only when every member has all older writes and deletes, and commits that step through
 //! Raft.
 
 pub mod compare;

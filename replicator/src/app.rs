@@ -139,8 +139,8 @@ impl App {
         }
     }
 
-    /// Waits until this node's database is no longer the one from the start, for instance because its disk was
-    /// replaced. Raft would then continue with changes that build on missing ones.
+    /// Waits until this node's database differs from the one at startup, for instance because its disk was replaced.
+    /// Raft would otherwise apply changes that depend on missing ones.
     pub async fn wait_until_outdated(&self) {
         let mut outdated = self.node.alarms.is_outdated.subscribe();
         if outdated.wait_for(|is_outdated| *is_outdated).await.is_err() {
@@ -179,7 +179,7 @@ impl App {
         })
     }
 
-    /// Releases the disks. The parts of a node refer to each other, so dropping the node is not enough.
+    /// Releases the disks. The parts of a node form reference cycles, so dropping the node is not enough.
     fn release(&self) {
         *self.node.replication.queue.write() = None;
     }
@@ -197,7 +197,7 @@ impl Drop for App {
     }
 }
 
-/// Founds a new cluster with the schema of this node's database, see [`form::standalone::bootstrap`].
+/// Bootstraps a new cluster with the schema of this node's database, see [`formation::standalone::bootstrap`].
 ///
 /// # Errors
 /// When the database does not respond, or a directory cannot be written.

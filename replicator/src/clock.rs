@@ -4,12 +4,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// A wall clock and a monotonic clock. Simulations provide wrong ones.
+/// A wall clock and a monotonic clock. Simulations provide skewed ones.
 pub trait NodeClock: Send + Sync + 'static {
     /// Nanoseconds since 1970.
     fn now_ns(&self) -> i64;
 
-    /// Nanoseconds of the monotonic clock, which nobody sets.
+    /// Nanoseconds on the monotonic clock, which cannot be adjusted.
     fn monotonic_ns(&self) -> i64;
 
     /// Milliseconds since 1970.

@@ -1,4 +1,4 @@
-//! This node's cluster membership: runs Raft, founds or joins a cluster, and changes the members.
+//! This node's cluster membership: runs Raft, bootstraps or joins a cluster, and changes the members.
 
 pub mod form;
 pub mod members;
@@ -84,8 +84,8 @@ pub async fn stop(node: &Node) {
 
 fn raft_config(node: &Node) -> Result<Config, String> {
     let cluster = &node.config.cluster;
-    // Raft draws its election timeout only once. Two nodes with similar timeouts would split the vote again and again,
-    // so each node draws from a range of its own.
+    // Raft picks its random election timeout only once. Two nodes with similar timeouts would split the vote
+    // repeatedly, so each node gets its own range.
     let rank = node
         .seeds
         .addresses

@@ -28,9 +28,9 @@ use crate::sockets::Sockets;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const STATE_TIMEOUT: Duration = Duration::from_secs(5);
-/// A schema change may have to wait for a flush or a slow disk.
+/// Long, because a schema change may have to wait for a flush or a slow disk.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
-/// A response may require reading all files.
+/// Long, because a response may require reading all files.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(600);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Largest accepted schema snapshot, in bytes.
@@ -120,7 +120,7 @@ impl LocalDatabase {
         Ok(state)
     }
 
-    /// Streams the entries of the database's own WAL from a position on.
+    /// Streams the entries of the database's own WAL starting at a position.
     ///
     /// # Errors
     /// When the database does not respond, or has a new WAL.
@@ -238,7 +238,7 @@ impl LocalDatabase {
     /// Streams rows with their versions.
     ///
     /// # Errors
-    /// When the database does not respond, or has another schema.
+    /// When the database does not respond, or has a different schema index.
     pub async fn rows(&self, request: RowsRequest) -> Result<Streaming<RowsChunk>, ClusterError> {
         let request = self.request(request, None);
         let response = self.stream_client.clone().rows(request).await;

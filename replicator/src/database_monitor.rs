@@ -17,7 +17,7 @@ const STARTUP_GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// Longest wait for peers that may have entries that this node has lost.
 const PEER_CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 const PEER_CONTACT_POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Maximum age of a peer's introduction.
+/// The maximum age of a heartbeat that is used to detect a rollback.
 const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(3600);
 
 /// Refreshes the state of the database twice a second, and logs problems of this node. Never returns.
@@ -137,7 +137,7 @@ pub async fn was_rolled_back(node: &Node) -> bool {
 /// votes, so this node rejoins as a new member. This process restarts when it sees the new identities.
 async fn renew_identity(node: &Node) -> Result<(), String> {
     let directory = PathBuf::from(node.config.cluster.raft_dir());
-    // Comes first, because the renewal removes all traces of the rollback.
+    // Done first, because the renewal removes all traces of the rollback.
     RaftIdentity::discard(&directory).map_err(|error| error.to_string())?;
     let renewed = node.database.renew_identity().await;
     renewed.map_err(|error| error.to_string())?;

@@ -21,7 +21,7 @@ use crate::peer::client::PeerClient;
 use crate::peer::cluster_time::ClockExchange;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// The interval until the cluster is founded.
+/// The heartbeat interval until the cluster is bootstrapped.
 const BOOTSTRAP_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Sends a heartbeat to all peers periodically. Never returns.
@@ -159,7 +159,7 @@ fn handle_response(
         .record_heartbeat(introduction, Some(exchange), node.clock.now_ms());
 }
 
-/// Asks the peer's database for the address of its replicator.
+/// Requests the address of the peer's replicator from the peer's database.
 async fn discover_replicator(node: &Node, peer: &PeerAddress) {
     let mut client = PeerClient::new(peer.clone(), &node.directory);
     let body = client

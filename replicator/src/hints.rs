@@ -55,7 +55,7 @@ pub trait HintStore: Send + Sync + 'static {
     /// When the hint log cannot be read.
     fn read(&self, wal_id: LogId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError>;
 
-    /// Removes everything up to a position, or with `remove_all` everything of the WAL.
+    /// Removes the hints up to a position, or all hints of the WAL if `remove_all` is set.
     ///
     /// # Errors
     /// When the hint log cannot be written.

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use proto::limits::MAX_LAST_RUNS;
 use proto::v1::LastRun;
 
-/// By database and query name.
+/// The last run of each continuous query, by database and query name.
 #[derive(Debug, Default)]
 pub struct LastRuns(BTreeMap<(String, String), LastRun>);
 
 impl LastRuns {
     /// Merges newer runs and outcomes, and returns whether there were any. Times after `latest_ns` come from a wrong
-    /// clock and are ignored. Beyond the limit, the oldest runs are dropped, because dropped queries do not run any more.
+    /// clock and are ignored. Beyond the limit, the oldest runs are evicted; they likely belong to dropped queries.
     pub fn merge(&mut self, reported: &[LastRun], latest_ns: i64) -> bool {
         let is_newer = |time: i64, current: Option<i64>| {
             time <= latest_ns && current.is_none_or(|current| current < time || current > latest_ns)

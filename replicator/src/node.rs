@@ -76,7 +76,7 @@ pub struct RaftState {
     pub handle: watch::Sender<Option<Raft>>,
     /// The index that the database has applied, counted from 1.
     pub applied: watch::Sender<u64>,
-    /// Whether this process took the founding identity.
+    /// Whether this process took part in bootstrapping the cluster.
     pub founded_here: AtomicBool,
 }
 
@@ -84,7 +84,7 @@ pub struct RaftState {
 #[derive(Default)]
 pub struct ReplicationState {
     pub queue: RwLock<Option<Arc<SharedQueue>>>,
-    /// By the peer's address.
+    /// The state of each pipeline, by peer address.
     pub pipelines: RwLock<BTreeMap<String, Arc<PipelineState>>>,
     pub hint_log: Arc<HintLogState>,
 }
@@ -161,7 +161,7 @@ impl Node {
         Duration::from_secs(secs)
     }
 
-    /// The recent introductions of nodes in this cluster. A configured node that has not been added yet does not count.
+    /// The latest heartbeats of live nodes in this cluster. A configured node that was not added yet does not count.
     #[must_use]
     pub fn live_cluster_peers(&self) -> Vec<Introduction> {
         let heartbeats = self
@@ -181,7 +181,7 @@ impl Node {
         !cluster_id.is_empty() && sender.is_some_and(|sender| sender.cluster_id == cluster_id)
     }
 
-    /// Whether this process founded the cluster.
+    /// Whether this process took part in bootstrapping the cluster.
     #[must_use]
     pub fn founded_here(&self) -> bool {
         self.raft.founded_here.load(Ordering::Relaxed)

@@ -1,4 +1,4 @@
-//! The other nodes: their addresses, their last introductions, and connections to them.
+//! The other nodes: their addresses, their last heartbeats, and connections to them.
 
 pub mod client;
 pub mod cluster_time;

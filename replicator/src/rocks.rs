@@ -111,7 +111,7 @@ mod tests {
         format!("byte {offset} of {}", file.display())
     }
 
-    /// `DAMAGE_SEEDS=1000` tries that many seeds. `make damage` selects this test by the word "damage" in its name.
+    /// `DAMAGE_SEEDS=1000` runs 1000 seeds. `make damage` selects this test by the word "damage" in its name.
     #[test]
     fn damaged_database_keeps_all_records_or_none() {
         let seeds = std::env::var("DAMAGE_SEEDS").ok();

@@ -40,7 +40,7 @@ const MAX_CONNECTIONS: usize = 1024;
 /// Binds the socket for the database. A socket file without a listener was left by a killed process and is replaced.
 ///
 /// # Errors
-/// When another process listens there, or the operating system refuses.
+/// When another process is listening on the path, or the socket cannot be created.
 pub fn bind_unix(path: &Path) -> io::Result<UnixListener> {
     if let Some(directory) = path.parent() {
         std::fs::create_dir_all(directory)?;

@@ -128,7 +128,7 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             0 => 0,
             _ => node.replication.hint_log.bytes.load(Ordering::Relaxed),
         };
-        // The lag in memory starts from zero in each process.
+        // The in-memory lag resets on restart, so the entry's write time is used as well.
         let waited_ms = oldest_pending_ms.map_or(0, |written_ms| {
             node.clock.now_ms().saturating_sub(written_ms)
         });
@@ -178,7 +178,7 @@ pub fn clock_skew_warning(node: &Node) -> Option<String> {
     })
 }
 
-/// All current problems, as sentences.
+/// A message for each current problem.
 #[must_use]
 pub fn current_problems(node: &Node) -> Vec<String> {
     let mut problems = Vec::new();

@@ -1,4 +1,4 @@
-//! Checks that the folders of the crate use each other in one direction only. Cargo cannot enforce this within a crate,
+//! Checks that dependencies between the crate's modules go one way only. Cargo cannot enforce this within a crate,
 //! so the test reads the `use` lines.
 
 // In a test, a panic is a failure.
@@ -11,7 +11,7 @@ use std::path::Path;
 
 use arrows::LayerRules;
 
-/// From the bottom up: a folder may use only the folders of earlier rows.
+/// From the bottom up: a module may use only the modules in earlier rows.
 const LEVELS: &[&[&str]] = &[
     &[
         "blocking",
@@ -20,7 +20,7 @@ const LEVELS: &[&[&str]] = &[
         "config",
         "last_runs",
         "random",
-        "reminder",
+        "throttle",
         "rocks",
         "sockets",
     ],

@@ -1,4 +1,4 @@
-//! Tests the order of schema changes, the founding of a cluster, and changes of its members.
+//! Tests the order of schema changes, cluster formation, and membership changes.
 
 #![cfg(feature = "rocks")]
 #![allow(clippy::unwrap_used)]
@@ -89,7 +89,7 @@ async fn three_nodes_form_cluster_and_agree_on_change_order() {
     let index = read_index::read_index(&node(&cluster, 2)).await.unwrap();
     let applied = cluster.nodes[2].model.disk.lock().applied.unwrap().index;
     assert!(index >= 31 && applied <= index, "{index} {applied}");
-    wait_until("a role with a lease", || {
+    wait_until("exactly one node holds the lease", || {
         cluster
             .nodes
             .iter()
@@ -165,7 +165,7 @@ async fn proposal_without_majority_fails_with_reason() {
     cluster.nodes[leader].kill_replicator().await;
     cluster.nodes[followers[0]].kill_replicator().await;
     let survivor = node(&cluster, followers[1]);
-    wait_until("it knows no leader", || {
+    wait_until("the survivor has no leader", || {
         survivor.raft.view.borrow().leader == 0
     })
     .await;
@@ -176,7 +176,7 @@ async fn proposal_without_majority_fails_with_reason() {
     assert!(error.message.contains("1 of 3 members responds"), "{error}");
     assert!(read_index::read_index(&survivor).await.is_err());
     cluster.nodes[followers[0]].start_replicator().await;
-    wait_until("there is one again", || {
+    wait_until("a new leader is elected", || {
         survivor.raft.view.borrow().leader != 0
     })
     .await;
@@ -294,7 +294,7 @@ async fn nodes_with_duplicate_id_reject_each_other() {
     for index in 0..2 {
         let other = &cluster.nodes[1 - index].config.cluster.cluster_addr;
         let node = node(&cluster, index);
-        wait_until("it is refused", || {
+        wait_until("the peer is blocked", || {
             let reason = node.directory.block_reason(other).unwrap_or_default();
             reason.contains("node_id 1") && reason.contains(other.as_str())
         })
@@ -314,7 +314,7 @@ async fn third_node_rejects_duplicate_node_id() {
     }
     let first = node(&cluster, 0);
     let addresses = [1, 2].map(|index| cluster.nodes[index].config.cluster.cluster_addr.clone());
-    wait_until("one of them is refused", || {
+    wait_until("one of the duplicates is blocked", || {
         let reasons = addresses.iter();
         let mut reasons = reasons.filter_map(|address| first.directory.block_reason(address));
         reasons.any(|reason| {
@@ -364,7 +364,7 @@ async fn readding_moved_node_keeps_its_membership() {
         // In a cluster of two, the other node has no peer to ask.
         let coordinator = if count == 2 { moved } else { leader };
         change_members(&node(&cluster, coordinator), add).await;
-        wait_until("it is a voter at its new address alone", || {
+        wait_until("the node is a voter at its new address only", || {
             let members = node(&cluster, leader).raft.view.borrow().members.clone();
             let is_moved = |member: &Member| {
                 member.raft_id == old_raft_id && member.cluster_addr == address && member.voter
@@ -381,7 +381,7 @@ async fn readding_moved_node_keeps_its_membership() {
     }
 }
 
-/// With latencies as between continents.
+/// Uses intercontinental latencies.
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_commit_over_high_latency_links() {
     let mut cluster = TestCluster::new(3);
@@ -416,11 +416,11 @@ async fn lagging_leader_loses_continuous_query_lease() {
         let progress = cluster.nodes[index].model.progress.lock();
         progress.role.unwrap_or_default().leads
     };
-    wait_until("a role with a lease", || has_lease(leader)).await;
+    wait_until("the leader holds the lease", || has_lease(leader)).await;
     let reject_status = &cluster.nodes[leader].model.reject_status;
     reject_status.store(503, Ordering::Relaxed);
     cluster.nodes[(leader + 1) % 3].model.write(10, 10);
-    wait_until("another one has it", || {
+    wait_until("another node holds the lease", || {
         !has_lease(leader) && (0..3).any(has_lease)
     })
     .await;

@@ -65,9 +65,12 @@ async fn hints_for_dead_peer_survive_restart() {
     cluster.nodes[0].start_replicator().await;
     model.write(5, 10);
     let expected: Vec<u64> = positions.into_iter().chain(301..=305).collect();
-    wait_until("the second goes on", || cluster.stored(0, 1) == expected).await;
+    wait_until("node 2 receives new entries", || {
+        cluster.stored(0, 1) == expected
+    })
+    .await;
     cluster.nodes[2].start_database().await;
-    wait_until("the third has all of it", || {
+    wait_until("node 3 has all entries", || {
         cluster.stored(0, 2) == expected
     })
     .await;
@@ -83,7 +86,7 @@ async fn hints_for_dead_peer_survive_restart() {
         .read()
         .clone()
         .unwrap();
-    wait_until("no hint is kept", || {
+    wait_until("the hint log is empty", || {
         queue.read(|queue| queue.hint_range().is_none())
     })
     .await;
@@ -100,14 +103,17 @@ async fn repeatedly_killed_replicator_loses_no_entries() {
         let model = cluster.nodes[0].model.clone();
         let last = model.write(200, 2000);
         if round % 2 == 0 {
-            wait_until("something arrives", || !cluster.stored(0, 1).is_empty()).await;
+            wait_until("some entries arrive", || !cluster.stored(0, 1).is_empty()).await;
         }
         if round == 3 {
             cluster.nodes[1].stop_database().await;
         }
         if round == 4 {
             // No peer accepts entries, so all of them must go to the hint log.
-            wait_until("all is acknowledged", || model.acknowledged() == last).await;
+            wait_until("all entries are acknowledged", || {
+                model.acknowledged() == last
+            })
+            .await;
             model.truncate(last);
             cluster.nodes[1].start_database().await;
         }
@@ -115,7 +121,10 @@ async fn repeatedly_killed_replicator_loses_no_entries() {
     }
     cluster.nodes[0].start_replicator().await;
     let expected: Vec<u64> = (1..=1200).collect();
-    wait_until("all of it is there", || cluster.stored(0, 1) == expected).await;
+    wait_until("the peer has all entries", || {
+        cluster.stored(0, 1) == expected
+    })
+    .await;
     let wal_id = cluster.nodes[0].model.wal_id();
     assert_eq!(cluster.nodes[1].model.gaps(wal_id), []);
 }
@@ -131,10 +140,10 @@ async fn wiped_peer_receives_remaining_wal_entries() {
     cluster.nodes[1].model.wipe();
     // Nothing new is written: the heartbeat of the peer is enough.
     let expected: Vec<u64> = (41..=100).collect();
-    wait_until("the rest comes again", || cluster.stored(0, 1) == expected).await;
+    wait_until("the tail is resent", || cluster.stored(0, 1) == expected).await;
     assert_eq!(cluster.nodes[1].model.gaps(model.wal_id()), [(0, 40)]);
     let gap_end = || cluster.nodes[0].model.progress.lock().peers[0].gap_end;
-    wait_until("the database is told of the gap", || gap_end() == 40).await;
+    wait_until("the gap is reported to the database", || gap_end() == 40).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -148,7 +157,7 @@ async fn truncated_wal_entries_become_gap() {
     model.truncate(30);
     cluster.nodes[0].start_replicator().await;
     let expected: Vec<u64> = (31..=50).collect();
-    wait_until("the rest comes", || cluster.stored(0, 1) == expected).await;
+    wait_until("the tail arrives", || cluster.stored(0, 1) == expected).await;
     assert_eq!(cluster.nodes[1].model.gaps(model.wal_id()), [(0, 30)]);
     wait_until_acknowledged(&cluster, 0).await;
 }
@@ -166,7 +175,7 @@ async fn rejected_entries_are_retained_and_resent() {
         cluster.nodes[0].model.write(20, 100);
         let requests = cluster.nodes[1].model.requests.clone();
         let previous_count = requests.load(Ordering::Relaxed);
-        wait_until("it is asked", || {
+        wait_until("the peer receives a request", || {
             requests.load(Ordering::Relaxed) > previous_count
         })
         .await;

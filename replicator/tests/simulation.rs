@@ -1,8 +1,7 @@
 //! Tests whole clusters in simulated time: real replicators and models of databases, while the network fails, nodes
 //! crash and disks are lost. Seeds determine what happens and when.
 //!
-//! `SIM_SEEDS=1000` runs that many seeds (`make sim`). `TEST_SEED=7` runs only that one, and repeats it down to the last
-//! message.
+//! `SIM_SEEDS=1000` runs 1000 seeds (`make sim`). `TEST_SEED=7` runs only that seed, and reproduces its run exactly.
 
 #![allow(clippy::unwrap_used)]
 
@@ -25,7 +24,7 @@ const FAULT_DURATIONS: [Duration; 4] = [
     Duration::from_secs(40),
     Duration::from_secs(40),
 ];
-/// Longest time after the faults until all nodes have everything.
+/// The time within which all nodes must converge after the faults end.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(90);
 /// The interval between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -56,7 +55,7 @@ fn next_fault(rng: &SeededRng) -> (Duration, Fault) {
     (delay, fault)
 }
 
-/// Runs a cluster and returns a summary. Panics if something is lost or in another order.
+/// Runs a cluster and returns a summary. Panics if data is lost or reordered.
 fn simulate(seed: u64, bug: InjectedBug) -> String {
     let rng = SeededRng::new(seed);
     let mut cluster = SimulatedCluster::new(seed, bug);
@@ -168,7 +167,7 @@ fn cluster_converges_under_random_faults() {
     });
 }
 
-/// A failed seed can be examined again.
+/// Makes sure that a failing seed can be debugged.
 #[test]
 fn same_seed_reproduces_same_run() {
     for seed in [1, 2, 5] {
@@ -183,7 +182,7 @@ fn same_seed_reproduces_same_run() {
     }
 }
 
-/// Each deliberate fault must break a run that succeeds without it. Otherwise the simulation would prove nothing.
+/// Each injected bug must break a run that succeeds without it. Otherwise the simulation would prove nothing.
 #[test]
 fn injected_bugs_are_detected() {
     for bug in InjectedBug::ALL

@@ -9,7 +9,7 @@ pub fn hyperbytedb() -> PathBuf {
     locate("hyperbytedb", "HYPERBYTEDB_BIN")
 }
 
-/// The replicator: `HYPERBYTEDB_REPLICATOR_BIN` if set, otherwise that of the same build.
+/// The replicator: `HYPERBYTEDB_REPLICATOR_BIN` if set, otherwise the binary from the same build.
 #[must_use]
 pub fn replicator() -> PathBuf {
     locate("hyperbytedb-replicator", "HYPERBYTEDB_REPLICATOR_BIN")
@@ -39,6 +39,6 @@ fn profile_directory() -> PathBuf {
     let test_executable = std::env::current_exe().expect("the path of the test executable");
     let deps = test_executable
         .parent()
-        .expect("a directory around the test executable");
+        .expect("the directory of the test executable");
     deps.parent().unwrap_or(deps).to_path_buf()
 }

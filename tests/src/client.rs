@@ -15,14 +15,14 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The largest response that is read.
 const MAX_REPLY_BYTES: u64 = 1 << 30;
 
-/// Reuses its connections.
+/// An HTTP client for one server. It reuses its connections.
 #[derive(Debug, Clone)]
 pub struct Client {
     agent: Agent,
     url: String,
 }
 
-/// A response of the server.
+/// A response from the server.
 #[derive(Debug)]
 pub struct Reply {
     pub status: u16,

@@ -10,7 +10,7 @@ use crate::{Sandbox, tools};
 pub struct FakeClock(PathBuf);
 
 impl FakeClock {
-    /// Gives processes that start from now on a clock of their own, which initially shows the true time.
+    /// Gives processes started from now on a fake clock, which initially shows the real time.
     #[must_use]
     pub fn install(sandbox: &mut Sandbox) -> Self {
         let clock = Self(sandbox.path().join("clock"));
@@ -26,7 +26,7 @@ impl FakeClock {
         clock
     }
 
-    /// Sets the clock ahead of the true time by `seconds`, or behind it if negative.
+    /// Sets the clock ahead of the real time by `seconds`, or behind it if negative.
     pub fn set(&self, seconds: i64) {
         fs::write(&self.0, format!("{seconds:+}")).expect("the file of the clock");
     }

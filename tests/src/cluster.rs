@@ -40,9 +40,9 @@ pub struct ClusterNode {
     /// `None` while the database is stopped.
     pub database: Option<Node>,
     replicator: Option<Child>,
-    /// The address of its database for other nodes.
+    /// The address at which other nodes reach its database.
     pub address: String,
-    /// The address of its replicator for other nodes.
+    /// The address at which other nodes reach its replicator.
     pub replicator_address: String,
 }
 
@@ -148,7 +148,7 @@ impl Cluster {
         self.nodes[index].client()
     }
 
-    /// The URLs of the databases for clients.
+    /// The client URL of each node.
     #[must_use]
     pub fn urls(&self) -> Vec<String> {
         let nodes = self.nodes.iter();
@@ -167,7 +167,7 @@ impl Cluster {
         });
     }
 
-    /// The index of the leader, as the other nodes see it.
+    /// The index of the leader, once all running nodes agree on it.
     #[must_use]
     pub fn leader(&self) -> usize {
         wait::until("all nodes know one leader", RECOVERY_TIMEOUT, || {
@@ -192,7 +192,7 @@ impl Cluster {
         });
     }
 
-    /// Panics unless each running node answers `query` with all of these numbers in the second column.
+    /// Panics unless each running node returns all of these numbers in the second column of the result of `query`.
     pub fn assert_contains(&self, database: &str, query: &str, numbers: &BTreeSet<u64>) {
         for node in self.nodes.iter().filter(|node| node.database.is_some()) {
             let rows = node.client().rows(database, query);
@@ -274,10 +274,10 @@ impl ClusterNode {
                 &binary::replicator(),
                 &["--config", &config.to_string_lossy()],
             )
-            .stdout(log.try_clone().expect("the log file again"))
+            .stdout(log.try_clone().expect("a second log handle"))
             .stderr(log)
             .spawn()
-            .expect("the replicator as a process");
+            .expect("the replicator process");
         self.replicator = Some(child);
     }
 
@@ -297,7 +297,10 @@ impl ClusterNode {
 
     /// Sends a signal to the replicator.
     pub fn signal_replicator(&self, name: &str) {
-        signal(self.replicator.as_ref().expect("it runs"), name);
+        signal(
+            self.replicator.as_ref().expect("a running replicator"),
+            name,
+        );
     }
 
     /// Kills both processes.

@@ -27,7 +27,7 @@ pub fn json_equal(
     }
 }
 
-/// 3 and 3.0 are equal.
+/// Compares by value, so that 3 equals 3.0.
 #[must_use]
 pub fn equal(a: &Number, b: &Number) -> bool {
     a == b || a.as_f64() == b.as_f64()

@@ -11,7 +11,7 @@ pub mod processes;
 /// The secret that all nodes of a cluster share.
 const SECRET: (&str, &str) = ("CLUSTER_SECRET", "what-all-share");
 
-/// A way to run services.
+/// A backend that runs the Compose services.
 pub trait Services {
     /// Starts over without any state, with the variables of a profile in `deploy/`; `""` selects none.
     fn reset(&mut self, profile: &str);
@@ -27,9 +27,9 @@ pub trait Services {
     fn disconnect(&self, service: &str);
     /// Reconnects a service.
     fn connect(&self, service: &str);
-    /// A command in the environment of a service, with its files and variables.
+    /// A command that runs in the environment of a service, with its files and variables.
     fn exec(&self, service: &str, arguments: &[&str]) -> Command;
-    /// `curl` on the machine that publishes the services' ports.
+    /// A `curl` command that runs on the machine that publishes the services' ports.
     fn curl(&self) -> Command;
     /// Returns true if the health check of a service succeeds.
     fn is_healthy(&self, service: &str) -> bool;

@@ -17,7 +17,7 @@ pub fn build() -> PathBuf {
     crate::tests_path("../dist")
 }
 
-/// Adds the service for the profile s3 of docker-compose.yml, as `make image-s3` does.
+/// Adds the S3 server for the `s3` profile of docker-compose.yml, as `make image-s3` does.
 pub fn add_s3(dist: &Path) {
     let from = tools::cargo("s3s-fs@0.14.1", "binary").expect("s3s-fs");
     let to = dist.join("s3/bin/s3s-fs");

@@ -40,7 +40,7 @@ impl LinkFaults {
     }
 }
 
-/// The faults in both directions: to the target and back.
+/// The state shared by the proxy's threads. Index 0 of each array is upstream (to the target), index 1 is downstream.
 #[derive(Debug, Default)]
 struct ProxyState {
     directions: Mutex<[LinkFaults; 2]>,
@@ -128,12 +128,12 @@ fn forward(faults: &Arc<ProxyState>, client: &TcpStream, server: &TcpStream) {
         let (Ok(from), Ok(to)) = (from.try_clone(), to.try_clone()) else {
             return;
         };
-        // Disables Nagle's algorithm, so that the endpoints decide about the size of segments.
+        // Disables Nagle's algorithm, so that the endpoints control the segment size.
         let _ignored = to.set_nodelay(true);
         let faults = faults.clone();
         thread::spawn(move || {
             copy_with_faults(&faults, generation, direction, &from, &to);
-            // One end is enough, since the other one follows.
+            // When either direction ends, both connections are closed.
             let _ignored = (from.shutdown(Shutdown::Both), to.shutdown(Shutdown::Both));
         });
     }

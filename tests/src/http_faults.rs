@@ -13,7 +13,7 @@ use crate::random::SplitMixRng;
 const STALL_DURATION: Duration = Duration::from_secs(8);
 const MAX_HEAD_BYTES: usize = 64 << 10;
 
-/// The fault of a request.
+/// The fault to inject into a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
     None,
@@ -21,7 +21,7 @@ enum Fault {
     Reject(&'static str),
     /// Forwards the request but drops the response.
     DropResponse,
-    /// Closes the connection after so many bytes of the response.
+    /// Closes the connection after this many bytes of the response.
     Truncate(usize),
     Delay(Duration),
     /// Sends nothing and keeps the connection open.
@@ -88,7 +88,7 @@ impl HttpFaultProxy {
         self.shared.faults_enabled.store(enabled, Ordering::SeqCst);
     }
 
-    /// Executes no requests until this is reset.
+    /// Rejects all requests with 503 while set.
     pub fn set_outage(&self, outage: bool) {
         self.shared.outage.store(outage, Ordering::SeqCst);
     }
@@ -98,7 +98,7 @@ impl HttpFaultProxy {
         self.shared.lists_blocked.store(blocked, Ordering::SeqCst);
     }
 
-    /// The numbers of all requests and of those that failed.
+    /// The total number of requests, and the number with an injected fault.
     #[must_use]
     pub fn counts(&self) -> (u64, u64) {
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);

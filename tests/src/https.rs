@@ -1,4 +1,4 @@
-//! A test CA whose certificates openssl creates, and a client that trusts it.
+//! A test CA that issues certificates with openssl, and a client that trusts it.
 
 use std::fs;
 use std::io;
@@ -51,7 +51,7 @@ pub const KEY_KINDS: [(&str, &[&str]); 5] = [
     ("ed25519", &["genpkey", "-quiet", "-algorithm", "ED25519"]),
 ];
 
-/// The type that is generated fastest.
+/// The key type that is fastest to generate.
 pub const FASTEST_KEY_KIND: &[&str] = KEY_KINDS[2].1;
 
 fn openssl(arguments: &[&str]) -> String {
@@ -59,7 +59,7 @@ fn openssl(arguments: &[&str]) -> String {
 }
 
 fn path_str(path: &Path) -> &str {
-    path.to_str().expect("a path of text")
+    path.to_str().expect("a UTF-8 path")
 }
 
 /// Writes a new key to a file.
@@ -281,7 +281,7 @@ impl HttpsClient {
         connection.read_reply()
     }
 
-    /// Opens a connection and completes the handshake.
+    /// Opens a connection and completes the handshake. Also returns the server's certificate in DER form.
     ///
     /// # Errors
     /// When the server refuses it.

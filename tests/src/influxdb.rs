@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::tools::{self, ChildGuard};
 use crate::wait;
 
-/// The time limit of a start.
+/// The timeout for startup.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running InfluxDB with its files in a temporary directory.
@@ -54,7 +54,7 @@ impl InfluxDb {
         command.envs(variables.iter().copied());
         let process = tools::start(&mut command, &directory.path().join("influxdb.log"));
         let client = Client::new(&format!("http://{http}"));
-        wait::until("InfluxDB answers", START_TIMEOUT, || {
+        wait::until("InfluxDB responds", START_TIMEOUT, || {
             let reply = client.send("GET", "/ping", &[], ());
             reply.ok().filter(|reply| reply.status == 204)
         });
@@ -71,7 +71,7 @@ impl InfluxDb {
         &self.client
     }
 
-    /// Writes a backup to a directory: everything, or in the older form the schema and the points of one database.
+    /// Writes a backup to a directory: a portable one of everything, or one of `database` in the legacy format.
     pub fn back_up(&self, to: &Path, database: Option<&str>) {
         let mut command = Command::new("influxd");
         command.args(["backup", "-host", &self.rpc_address]);

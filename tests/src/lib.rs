@@ -35,7 +35,7 @@ pub use test_support::{random, setting};
 pub use writers::Writers;
 
 /// The path of a file in the directory of these tests. Determined at run time, because several checkouts can share one
-/// target directory, and a test built by another checkout would read its files.
+/// target directory, and a test built by another checkout would read that checkout's files.
 #[must_use]
 pub fn tests_path(relative: &str) -> std::path::PathBuf {
     let compile_time_dir = env!("CARGO_MANIFEST_DIR").to_string();

@@ -1,4 +1,4 @@
-//! Machines booted by systemd on a network of their own, created by `scripts/machines`.
+//! Machines booted by systemd on a private network, created by `scripts/machines`.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -56,7 +56,7 @@ impl Machines {
         }
     }
 
-    /// Runs shell commands on a machine, counted from 1, and returns their output.
+    /// Runs shell commands on a machine (numbered from 1) and returns their output.
     #[must_use]
     pub fn run(&self, machine: usize, commands: &str) -> String {
         let commands = format!("exec 2>&1; cd; {commands}");
@@ -64,15 +64,15 @@ impl Machines {
         tools::run(command.arg(machine.to_string()).arg(commands))
     }
 
-    /// Runs shell commands next to the machines, with the programs of this machine.
+    /// Runs shell commands in the machines' network, using the host's programs.
     #[must_use]
     pub fn run_on_host(&self, commands: &str) -> String {
         let mut command = script("beside", self.directory.path());
         tools::run(command.arg(format!("exec 2>&1; {commands}")))
     }
 
-    /// Merges settings from the manual into a file. Settings that identify a node are written for the first machine and
-    /// are adapted.
+    /// Merges settings from the manual into a file. The manual shows the node id and address of the first machine, so
+    /// they are adapted to this one.
     fn configure(&self, machine: usize, path: &str, settings: &str) {
         let adapted = settings
             .replace("node_id = 1\n", &format!("node_id = {machine}\n"))
@@ -86,7 +86,7 @@ impl Machines {
         let _output = self.run(machine, &command);
     }
 
-    /// Executes the blocks marked `on` on the machines that they name, and compares each `text output` with the output
+    /// Executes the blocks marked `on` on the machines that they list, and compares each `text output` with the output
     /// of the preceding commands. Returns the last output.
     pub fn run_blocks<'a>(&self, blocks: impl IntoIterator<Item = &'a CodeBlock>) -> String {
         let mut output = String::new();
@@ -110,7 +110,7 @@ impl Machines {
     }
 }
 
-/// Merges settings into a TOML file: each replaces the old value and follows the header of its section.
+/// Merges settings into a TOML file. An existing key is replaced, and a new one is inserted after its section header.
 fn with_settings(file: &str, settings: &str) -> String {
     let mut lines: Vec<String> = file.lines().map(str::to_string).collect();
     let mut section = String::new();

@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use crate::{binary, tools};
 
-/// The time limit of a page's commands in seconds.
+/// The timeout for a page's commands, in seconds.
 const TIMEOUT_SECS: &str = "300";
 /// Waits until a node with the default configuration responds.
 pub const WAIT_UNTIL_READY: &str =
@@ -33,7 +33,7 @@ pub struct CodeBlock {
 }
 
 impl CodeBlock {
-    /// Returns true if the words start with the given ones.
+    /// Returns true if the block's tags start with the given space-separated words.
     #[must_use]
     pub fn is_tagged(&self, words: &str) -> bool {
         let words: Vec<&str> = words.split(' ').collect();
@@ -138,7 +138,7 @@ impl IsolatedShell {
     /// Adds a program to the `PATH`.
     ///
     /// # Panics
-    /// When there already is one of that name.
+    /// When a program of that name was already added.
     pub fn add_program(&self, name: &str, program: &Path) {
         let link = self.programs.path().join(name);
         std::os::unix::fs::symlink(program, link).expect("a link");
@@ -158,7 +158,7 @@ impl IsolatedShell {
         if !tools::is_root() {
             command.args(["--user", "--map-root-user"]);
         }
-        // Processes that the commands leave running end with them.
+        // Background processes are killed when the script ends.
         command
             .args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc"])
             .args(["bash", "-euc"])
@@ -172,7 +172,7 @@ impl IsolatedShell {
                 command.env_remove(name);
             }
         }
-        // As a reader may have set it.
+        // A reader of the manual may have set this variable.
         command.env("HYPERBYTEDB_URL", "http://127.0.0.1:8086");
         command
     }

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::tools;
 
-/// The range of the third octet of all addresses.
+/// The number of subnets, which differ in the third octet of their addresses.
 const SUBNETS: u32 = 250;
 
-/// Several hosts and the test's own address in their network. Removed on drop.
+/// A bridge network that connects several hosts and the test process. Removed on drop.
 #[derive(Debug)]
 pub struct Network {
     name: String,
@@ -101,7 +101,7 @@ impl Network {
         format!("{}.{}", self.subnet, host + 1)
     }
 
-    /// The IP address of this process for the hosts.
+    /// The IP address at which the hosts reach this process.
     #[must_use]
     pub fn gateway_address(&self) -> String {
         format!("{}.254", self.subnet)

@@ -12,11 +12,11 @@ use crate::binary;
 use crate::client::Client;
 use crate::wait;
 
-/// The time limit of a start, including the replay of the WAL.
+/// The timeout for startup, including WAL replay.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// The time limit of a clean stop.
+/// The timeout for a clean shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
-/// The server's log message with its address.
+/// The log message in which the server reports its address.
 const LISTENING: &str = "listening on http";
 
 /// A directory with the data, configuration and log of a node. It is removed on drop, unless the test failed.
@@ -188,10 +188,10 @@ impl Sandbox {
         let config = self.write_config();
         let mut command = self.command(&["serve", "--config", &config.to_string_lossy()]);
         command
-            .stdout(log.try_clone().expect("the log file again"))
+            .stdout(log.try_clone().expect("a second log handle"))
             .stderr(log)
             .spawn()
-            .expect("the node as a process")
+            .expect("the node process")
     }
 
     /// Runs a node that is expected to exit on its own.
@@ -212,7 +212,7 @@ impl Sandbox {
         }
     }
 
-    /// The binary with arguments, in the sandbox, without settings from the environment.
+    /// A command that runs the server binary in the sandbox, ignoring settings from the environment.
     #[must_use]
     pub fn command(&self, arguments: &[&str]) -> Command {
         self.command_for(&binary::hyperbytedb(), arguments)
@@ -265,7 +265,7 @@ impl Sandbox {
         let path = self.path().join("node.toml");
         let temp_path = self.path().join("node.toml.new");
         fs::write(&temp_path, text).expect("the configuration file");
-        fs::rename(&temp_path, &path).expect("the configuration file in its place");
+        fs::rename(&temp_path, &path).expect("the renamed configuration file");
         path
     }
 }
@@ -327,7 +327,7 @@ impl Node {
         kill_and_reap(&mut self.child);
     }
 
-    /// Sends SIGTERM and waits for the end; panics unless the node exits successfully.
+    /// Sends SIGTERM and waits for the node to exit; panics unless it exits successfully.
     pub fn stop(self) {
         self.signal("TERM");
         self.wait_stopped();
@@ -337,7 +337,7 @@ impl Node {
         signal(&self.child, name);
     }
 
-    /// Waits for the end; panics unless the node exits successfully.
+    /// Waits for the node to exit; panics unless it exits successfully.
     pub fn wait_stopped(mut self) {
         let status = wait::until("the node stops", STOP_TIMEOUT, || {
             self.child.try_wait().expect("the state of the node")
@@ -371,14 +371,14 @@ pub fn signal(child: &Child, name: &str) {
     assert!(sent.success(), "no signal could be sent");
 }
 
-/// Kills a process with SIGKILL and waits for its end.
+/// Kills a process with SIGKILL and waits for it to exit.
 pub fn kill_and_reap(child: &mut Child) {
     // The process may already have exited.
     let _ignored = child.kill();
     let _status = child.wait();
 }
 
-/// The address in the first complete line after `offset` that contains one.
+/// The URL from the first complete listen message after `offset` in the log.
 fn listening_url(log: &Path, offset: u64) -> Option<String> {
     let mut file = File::open(log).ok()?;
     file.seek(SeekFrom::Start(offset)).ok()?;

@@ -37,7 +37,10 @@ impl RawConnection<TcpStream> {
     /// A second handle to the connection, for sending.
     #[must_use]
     pub fn sender(&self) -> TcpStream {
-        self.stream.get_ref().try_clone().expect("the socket again")
+        self.stream
+            .get_ref()
+            .try_clone()
+            .expect("a second socket handle")
     }
 }
 

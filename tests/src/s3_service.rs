@@ -29,7 +29,7 @@ pub struct S3Service {
 }
 
 impl S3Service {
-    /// All services that are available here.
+    /// All services that are available on this machine.
     #[must_use]
     pub fn all() -> Vec<Self> {
         Self::moto().into_iter().chain(Self::s3s()).collect()
@@ -98,7 +98,7 @@ impl S3Service {
             .with("storage.s3", "secret_access_key", "\"secret\"")
     }
 
-    /// Reads an object; returns nothing if it does not exist.
+    /// Reads an object; returns an empty vector if it does not exist.
     #[must_use]
     pub fn read(&self, key: &str) -> Vec<u8> {
         if let Some(root) = &self.root {

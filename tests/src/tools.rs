@@ -16,7 +16,7 @@ pub const DUCKDB_ENVIRONMENTS: [&[&str]; 2] = [
     &["duckdb==2.0.1"],
 ];
 
-/// Fails a test that lacks a program or a library, so that it cannot pass without having run.
+/// Fails a test because a program or library is missing, so that it cannot pass without having run.
 ///
 /// # Panics
 /// Always.
@@ -28,7 +28,7 @@ pub fn cannot_run(test: &str, reason: &str) {
 /// capture of the test runner.
 ///
 /// # Panics
-/// Unless the user has chosen to leave such tests out, with `HYPERBYTEDB_UNPRIVILEGED=1`.
+/// Unless the user has chosen to skip such tests with `HYPERBYTEDB_UNPRIVILEGED=1`.
 pub fn skip(test: &str, reason: &str) {
     assert!(
         std::env::var("HYPERBYTEDB_UNPRIVILEGED").as_deref() == Ok("1"),
@@ -81,7 +81,7 @@ pub fn program(name: &str, package: &str) -> Result<PathBuf, String> {
         .ok_or_else(|| format!("no {name} on the PATH: install {package} (scripts/setup tests)"))
 }
 
-/// A library that gives a process another wall clock, if it is preloaded.
+/// The path of libfaketime, which fakes the wall clock of a process when preloaded.
 #[must_use]
 pub fn faketime() -> PathBuf {
     let folders = fs::read_dir("/usr/lib").expect("/usr/lib").flatten();
@@ -138,8 +138,8 @@ pub fn start(command: &mut Command, log: &Path) -> ChildGuard {
     ChildGuard(child.unwrap_or_else(|error| panic!("{command:?}: {error}")))
 }
 
-/// A free address on this machine that the system does not assign to outgoing connections. For programs that cannot
-/// choose a port and report it, and for nodes, which must know each other's addresses before they start.
+/// A free local address outside the ephemeral port range. Used for programs that cannot pick a port and report it, and
+/// for cluster nodes, which must know each other's addresses before they start.
 #[must_use]
 pub fn free_address() -> String {
     /// Below the ephemeral ports of common systems.
@@ -158,7 +158,7 @@ pub fn free_address() -> String {
     panic!("no free port in {PORTS:?}");
 }
 
-/// Builds a Go program from one file and Debian's packages, once.
+/// Builds a Go program from one file, using Debian's Go packages. The result is cached.
 ///
 /// # Errors
 /// When it cannot be built.
@@ -256,8 +256,8 @@ fn try_run(command: &mut Command) -> Result<(), String> {
     }
 }
 
-/// A directory that `install` has filled, now or in an earlier run. Concurrent processes wait for each other, and a failed
-/// attempt leaves nothing that looks complete.
+/// Runs `install` into a cache directory, unless an earlier run has done so, and returns the directory. Concurrent
+/// processes wait for each other, and a failed attempt is never mistaken for a complete one.
 fn cached_install(
     kind: &str,
     packages: &[&str],

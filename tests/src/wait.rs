@@ -10,7 +10,7 @@ pub fn until<T>(description: &str, timeout: Duration, probe: impl FnMut() -> Opt
     within(timeout, probe).unwrap_or_else(|| panic!("{description}: nothing within {timeout:?}"))
 }
 
-/// Polls until `probe` returns a value, or until `timeout` is over.
+/// Polls until `probe` returns a value, or until `timeout` expires.
 pub fn within<T>(timeout: Duration, mut probe: impl FnMut() -> Option<T>) -> Option<T> {
     let deadline = Instant::now() + timeout;
     loop {

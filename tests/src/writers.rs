@@ -46,7 +46,7 @@ impl WriteResults {
 
 impl Writers {
     /// Starts `count` writers. Each starts with a different server and switches to the next one when a write fails.
-    /// `lines` creates a batch from the index of the writer and a number above 0.
+    /// `lines` creates a batch from the writer's index and the batch number, which starts at 1.
     #[must_use]
     pub fn start(
         count: usize,

@@ -21,8 +21,7 @@ const SYSTEM_CA_BUNDLES: [&str; 3] = [
 /// The certificates that a client trusts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClientTlsFiles {
-    /// The authorities that sign the certificates of other processes, or these certificates themselves. `None` selects
-    /// the system's authorities.
+    /// A file with trusted CA certificates, or with the peers' own certificates. `None` selects the system's CAs.
     pub authorities: Option<PathBuf>,
 }
 
@@ -46,11 +45,11 @@ impl ClientTlsFiles {
             .collect()
     }
 
-    /// Builds a client configuration from the files that were read. Without authorities, a node also trusts its own
+    /// Builds a client configuration from the loaded files. If no CA file is set, a node also trusts its own
     /// certificate, because other nodes may use the same one.
     ///
     /// # Errors
-    /// Names the file with the invalid content.
+    /// When a file has invalid content. The error names the file.
     pub fn config(
         &self,
         contents: &PemContents,
@@ -83,10 +82,10 @@ impl ClientTlsFiles {
 }
 
 impl ServerTlsFiles {
-    /// The process's own certificate and its key, for servers that ask clients for one.
+    /// The process's own certificate and its key, for servers that request a client certificate.
     ///
     /// # Errors
-    /// Names the file with the invalid content.
+    /// When a file has invalid content. The error names the file.
     pub fn client_identity(&self, contents: &PemContents) -> Result<ClientIdentity, TlsError> {
         let chain = contents.certificates(&self.certificates)?;
         Ok((chain, contents.private_key(&self.key)?))

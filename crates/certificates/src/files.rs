@@ -39,7 +39,7 @@ impl TlsError {
     }
 }
 
-/// The contents of files at one moment.
+/// A snapshot of the contents of several PEM files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PemContents(Vec<(PathBuf, Vec<u8>)>);
 
@@ -47,7 +47,7 @@ impl PemContents {
     /// Reads files.
     ///
     /// # Errors
-    /// Names the file that cannot be read.
+    /// When a file cannot be read. The error names the file.
     pub fn read(paths: &[PathBuf]) -> Result<Self, TlsError> {
         let read = |path: &PathBuf| Ok((path.clone(), read(path)?));
         paths.iter().map(read).collect::<Result<_, _>>().map(Self)
@@ -77,7 +77,7 @@ impl PemContents {
     /// The key in a file that was read.
     ///
     /// # Errors
-    /// When the file contains no key, or one with a pass phrase.
+    /// When the file contains no key, or one with a passphrase.
     pub fn private_key(&self, path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
         let bytes = self.bytes(path);
         PrivateKeyDer::from_pem_slice(bytes).map_err(|error| {
@@ -95,10 +95,10 @@ impl PemContents {
         })
     }
 
-    /// The authorities in a file. Other certificates in it are skipped.
+    /// The CA certificates in a file. Other certificates in it are skipped.
     ///
     /// # Errors
-    /// Like [`Content::certificates`].
+    /// Like [`PemContents::certificates`].
     pub(crate) fn roots(&self, path: &Path) -> Result<RootCertStore, TlsError> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(self.certificates(path)?);
@@ -112,7 +112,7 @@ pub(crate) fn earliest_expiry(chain: &[CertificateDer<'_>]) -> i64 {
     expiries.min().unwrap_or_default()
 }
 
-/// Returns a message if the expiry time `expires`, in seconds since 1970, is in the past.
+/// Returns a message if the expiry time `expires_at`, in seconds since 1970, is in the past.
 pub(crate) fn expired_message(path: &Path, expires: i64) -> Option<String> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = i64::try_from(now.unwrap_or_default().as_secs()).unwrap_or(i64::MAX);

@@ -25,7 +25,7 @@ struct FileStamp {
 }
 
 impl FileStamp {
-    /// `None` while a file is missing: either it is being replaced, or `reload` reports it.
+    /// Returns `None` if the file is missing, for example during a replacement. `reload` reports missing files.
     fn from_path(path: &Path) -> Option<Self> {
         let metadata = std::fs::metadata(path).ok()?;
         Some(Self {
@@ -49,10 +49,10 @@ pub struct Reloadable<T> {
 
 struct ReloadState<T> {
     value: T,
-    /// The files that were last loaded or rejected.
+    /// The stamps of the files that were last loaded or rejected.
     last_attempted: Option<Vec<FileStamp>>,
-    /// The files at the last check. They are read when the next check finds them unchanged, so that no half-written
-    /// file is used.
+    /// The stamps at the last poll. Files are read only once two polls agree, so that a half-written file is never
+    /// used.
     last_polled: Option<Vec<FileStamp>>,
 }
 
@@ -60,7 +60,7 @@ impl<T: Clone + Send + Sync + 'static> Reloadable<T> {
     /// Builds the value for the first time.
     ///
     /// # Errors
-    /// Names the file that cannot be used.
+    /// When a file is unreadable or invalid. The error names the file.
     pub fn load(
         files: Vec<PathBuf>,
         build: impl Fn(&PemContents) -> Result<T, TlsError> + Send + Sync + 'static,

@@ -13,9 +13,9 @@ use crate::files::{PemContents, TlsError, earliest_expiry, expired_message};
 pub struct ServerTlsFiles {
     /// The server's certificate, followed by the intermediate certificates that lead to a root.
     pub certificates: PathBuf,
-    /// The key: PKCS#8, PKCS#1 or SEC1, without a pass phrase.
+    /// The key: PKCS#8, PKCS#1 or SEC1, without a passphrase.
     pub key: PathBuf,
-    /// The authorities that sign client certificates. Without them, clients are not asked for a certificate.
+    /// The CAs that sign client certificates. If unset, clients are not asked for a certificate.
     pub client_authorities: Option<PathBuf>,
 }
 
@@ -33,7 +33,7 @@ impl ServerTlsFiles {
     /// Builds a server configuration from the files that were read: HTTP/2 and HTTP/1.1, TLS 1.2 and 1.3.
     ///
     /// # Errors
-    /// Names the file with the invalid content.
+    /// When a file has invalid content. The error names the file.
     pub fn config(&self, contents: &PemContents) -> Result<Arc<ServerConfig>, TlsError> {
         let chain = contents.certificates(&self.certificates)?;
         let key = contents.private_key(&self.key)?;
@@ -81,7 +81,7 @@ impl ServerTlsFiles {
         )
     }
 
-    /// Returns a message if one of them has expired.
+    /// Returns a message if one of the server's certificates has expired.
     #[must_use]
     pub fn expired_message(&self, expires: i64) -> Option<String> {
         expired_message(&self.certificates, expires)

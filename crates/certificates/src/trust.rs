@@ -22,7 +22,7 @@ pub fn server_verifier(
     provider: Arc<CryptoProvider>,
 ) -> Result<Arc<dyn ServerCertVerifier>, rustls::client::VerifierBuilderError> {
     let mut roots = RootCertStore::empty();
-    // Certificates that are not authorities can still match directly.
+    // Certificates that are not CAs are skipped here, but can still match the server's certificate exactly.
     roots.add_parsable_certificates(trusted.iter().cloned());
     let chain_verifier = if roots.is_empty() {
         None

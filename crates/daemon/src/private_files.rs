@@ -15,7 +15,7 @@ pub fn set_private_umask() {
     umask(Mode::from_raw_mode(GROUP_AND_OTHER_BITS));
 }
 
-/// Removes other users' access to a directory and its contents, which earlier versions granted. Scans the directory
+/// Revokes the access to a directory and its contents that earlier versions granted to other users. Scans the directory
 /// only if others have access to it.
 pub fn make_private(directory: &Path) {
     let is_shared =
@@ -32,7 +32,7 @@ pub fn make_private(directory: &Path) {
     }
 }
 
-/// The directory itself comes last: if the scan is interrupted, the next start repeats it. Entries that cannot be
+/// Changes the directory itself last: if the scan is interrupted, the next start repeats it. Entries that cannot be
 /// changed, such as root's `lost+found`, are protected by their directory.
 fn restrict_permissions(directory: &Path) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {

@@ -71,7 +71,7 @@ impl Workers {
         self.panicked.clone()
     }
 
-    /// Stops all workers and waits for their end.
+    /// Stops all workers and waits for them to exit.
     pub async fn stop(mut self) {
         self.tasks.shutdown().await;
     }

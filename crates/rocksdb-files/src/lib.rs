@@ -13,7 +13,7 @@ const BLOCK_BYTES: usize = 32_768;
 const HEADER_BYTES: usize = 7;
 /// The offset of the type byte. The checksum covers the record from here on.
 const TYPE_OFFSET: usize = 6;
-/// Types of records in recycled files. HyperbyteDB has no such files.
+/// The record types used in recycled log files. HyperbyteDB does not recycle log files.
 const RECYCLABLE_TYPES: [u8; 6] = [5, 6, 7, 8, 11, 131];
 /// The type of a complete record.
 const FULL_TYPE: u8 = 1;
@@ -29,8 +29,8 @@ pub const CORRUPT_COPY_SUFFIX: &str = ".damaged";
 pub struct LogCorruption {
     /// A corrupt record is followed by intact ones. Corruption at the end may be a write that a crash interrupted.
     pub is_mid_file: bool,
-    /// Offsets of records with a type of recycled files in a file that is not recycled. RocksDB 11 checks the type
-    /// before the checksum, and reads such a record again and again.
+    /// The offsets of records that have a recyclable type although the file is not recycled. RocksDB 11 checks the type
+    /// before the checksum, and loops forever on such a record.
     pub looping_offsets: Vec<u64>,
 }
 
@@ -132,7 +132,7 @@ pub fn back_up_and_repair(path: &Path, corruption: &LogCorruption) -> io::Result
 /// Returns true if RocksDB rejects a database because its files are corrupt.
 #[must_use]
 pub fn is_corruption_error(error: &rocksdb::Error) -> bool {
-    // An I/O error with this text concerns a file that the database's own list names.
+    // An I/O error with this text means that a file listed in the MANIFEST is missing.
     let is_missing = || error.to_string().contains("No such file or directory");
     error.kind() == ErrorKind::Corruption || is_missing()
 }
@@ -145,7 +145,7 @@ pub fn is_lock_error(error: &rocksdb::Error) -> bool {
 }
 
 /// Sends RocksDB's warnings and errors to the log of this process. Otherwise RocksDB writes its own log files, which
-/// keep some KB for each column family that ever existed.
+/// retain a few KB for each column family that ever existed.
 #[must_use]
 pub fn logger(database: &Path) -> InfoLogger {
     let database = database.display().to_string();

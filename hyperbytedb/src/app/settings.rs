@@ -13,16 +13,16 @@ use query::read::ExecutorChoice;
 use services::statement_summary::StatementRecorder;
 use services::{subscriber, udp};
 
-/// Requests that run at one time on any machine: one that waits in line costs a third more
-/// than one that waits in the log's batch, and hundreds of clients with a line each are
-/// usual (`docs/benchmarks.md`, small writes).
+/// The lower bound of the default concurrency limit. A request that waits in the queue costs a third more than one
+/// that waits in the WAL's group commit, and hundreds of clients that each send a single line are common
+/// (`docs/benchmarks.md`, small writes).
 const MIN_CONCURRENT_REQUESTS: usize = 256;
-/// How many requests wait for each that may run.
+/// The number of requests that may be queued for each running one.
 const WAITING_FACTOR: usize = 8;
-/// One in how many files that may be open is left to the storage engine.
+/// The open-file limit divided by this number is reserved for the storage engine.
 const FILES_SHARE: usize = 4;
 
-/// The settings of authentication.
+/// The authentication settings.
 #[must_use]
 pub fn auth(config: &Config) -> AuthSettings {
     AuthSettings {
@@ -96,7 +96,7 @@ pub fn continuous(config: &Config) -> Option<continuous_queries::ContinuousQuery
         })
 }
 
-/// The observer of statements, with its settings.
+/// The recorder for the statement summary and the slow query log.
 #[must_use]
 pub fn statements(config: &Config) -> StatementRecorder {
     let summary = &config.statement_summary;
@@ -107,7 +107,7 @@ pub fn statements(config: &Config) -> StatementRecorder {
     )
 }
 
-/// How connections are taken; `open_files` may be open at one time.
+/// The connection settings for a process that may open at most `open_files` files.
 #[must_use]
 pub fn connections(server: &Server, open_files: usize) -> ServerSettings {
     ServerSettings {
@@ -125,18 +125,18 @@ pub fn connections(server: &Server, open_files: usize) -> ServerSettings {
     }
 }
 
-/// The web pages that may use the node.
+/// The web origins that may access the node.
 #[must_use]
 pub fn origin_policy(server: &Server) -> OriginPolicy {
     OriginPolicy {
-        // Loading has checked the entries. Without them, fewer pages are allowed, never more.
+        // The entries were validated on load. The fallback allows fewer origins, never more.
         allowed: AllowedOrigins::parse(&server.allowed_origins).unwrap_or_default(),
         uses_tls: server.tls_enabled,
         port: server.port,
     }
 }
 
-/// The limits of request bodies. Those of other nodes may have `peer_body_bytes_max` bytes.
+/// The limits for request bodies. Bodies from peers may have up to `peer_body_bytes_max` bytes.
 #[must_use]
 pub fn bodies(server: &Server, peer_body_bytes_max: usize) -> ReceiveLimits {
     ReceiveLimits {
@@ -147,7 +147,7 @@ pub fn bodies(server: &Server, peer_body_bytes_max: usize) -> ReceiveLimits {
     }
 }
 
-/// How many requests run and wait.
+/// The limits on running and queued requests.
 #[must_use]
 pub fn concurrency(server: &Server) -> ShedLimits {
     let running_max = match server.max_concurrent_requests {
@@ -164,7 +164,7 @@ pub fn concurrency(server: &Server) -> ShedLimits {
     }
 }
 
-/// The executor that is forced, if one is.
+/// The configured query executor.
 #[must_use]
 pub fn executor(config: &Config) -> ExecutorChoice {
     match config.query.executor.as_str() {

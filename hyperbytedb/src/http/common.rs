@@ -1,4 +1,4 @@
-//! What all handlers share: requests, responses, errors and formats.
+//! Code shared by all handlers: requests, responses, errors and formats.
 
 pub mod compress;
 pub mod cors;

@@ -17,7 +17,7 @@ use super::common::compress::accepts_gzip;
 use super::common::error::HttpError;
 use super::common::response::{HttpResponse, ResponseBody, respond};
 
-/// The bundled page, or one that says why it is missing.
+/// The bundled console page, or a placeholder that explains why it is missing.
 const PAGE: &str = include_str!(concat!(env!("OUT_DIR"), "/console-page"));
 
 /// The page itself declares its allowed scripts and styles, but only a header can prevent framing by other pages.

@@ -70,8 +70,8 @@ pub struct RouteBackends {
     pub max_decompressed_body_bytes: usize,
 }
 
-/// Checks everything about a request that its head reveals, so that it can be rejected before its body arrives. The
-/// handlers check again, because databases and privileges may change in the meantime.
+/// Validates everything that can be checked from the request head, so that a request can be rejected before its body
+/// arrives. The handlers check again, because databases and privileges may change in the meantime.
 ///
 /// # Errors
 /// Like the handler of the route.
@@ -136,7 +136,7 @@ impl RouteBackends {
         let unknown_page = request.extensions().get::<UnknownPage>().copied();
         let mut request = HttpRequest::new(request, self.max_decompressed_body_bytes);
         if request.identity.name().is_some() {
-            // The body may have taken long to arrive.
+            // Privileges may have changed while the body was arriving.
             request.identity = self
                 .engine
                 .with_schema(|schema| request.identity.refreshed(schema));

@@ -23,7 +23,7 @@ pub struct Route {
     pub returns_points: bool,
     /// InfluxDB's counter for requests to this route.
     pub counter: Option<fn(&Statistics) -> &Counter>,
-    /// The paragraph in docs/http.md.
+    /// The route's description in docs/http.md.
     pub description: &'static str,
     /// Shell commands that a test runs against a standalone node; empty if there is no example.
     pub example: &'static str,
@@ -76,16 +76,16 @@ pub enum ClusterOperation {
     Drain,
 }
 
-/// The users that may access a route if authentication is on.
+/// Who may access a route when authentication is on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RouteAccess {
     Public,
     /// The handler itself checks privileges on databases.
     Users,
     Admins,
-    /// Everybody; only users if `metrics.require_auth` is set.
+    /// Public, unless `metrics.require_auth` is set; then any user.
     Metrics,
-    /// Admins. Everybody may use `GET` unless `statement_summary.require_auth` is set.
+    /// Admins only, except that `GET` is public unless `statement_summary.require_auth` is set.
     Statements,
 }
 
@@ -158,7 +158,7 @@ impl Route {
     }
 }
 
-/// Marks a route whose last segment is a name. The name may contain slashes.
+/// Marks a route whose last segment is an id. The id may contain slashes.
 const ID_PLACEHOLDER: &str = "{id}";
 
 /// The route of a path.
@@ -175,7 +175,7 @@ fn match_id_segment<'a>(route: &Route, path: &'a str) -> Option<&'a str> {
     path.strip_prefix(route.path.strip_suffix(ID_PLACEHOLDER)?)
 }
 
-/// The name in the path of a request, without decoding.
+/// The id segment of a request path, not yet percent-decoded.
 #[must_use]
 pub fn id_segment(path: &str) -> &str {
     let mut routes = ROUTES.iter();

@@ -82,7 +82,7 @@ fn used_modules(source: &Path, file: &Path) -> BTreeSet<String> {
             used.extend(first_segments(rest).map(str::to_string));
         }
     }
-    // Only the root of a crate may pass on the types of its modules. Elsewhere, that would hide a dependency.
+    // Only the root of a crate may re-export the types of its modules. Elsewhere, that would hide a dependency.
     used.retain(|name| !nested.is_empty() || name.starts_with(char::is_lowercase));
     used
 }

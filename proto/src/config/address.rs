@@ -1,10 +1,10 @@
-//! Addresses of nodes, lists of them, and the set of nodes that founds a cluster.
+//! Node addresses, peer lists, and the seed set from which a cluster is bootstrapped.
 
 use std::fmt;
 
 use twox_hash::XxHash3_64;
 
-/// The protocol for a peer.
+/// The URL scheme used to reach a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Scheme {
     Http,
@@ -29,7 +29,7 @@ impl fmt::Display for PeerAddress {
     }
 }
 
-/// The error for a text that is not a valid address.
+/// The error for an invalid address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a valid address: {reason}")]
 pub struct AddressError {
@@ -37,7 +37,7 @@ pub struct AddressError {
     reason: &'static str,
 }
 
-/// Fails unless a text is `host:port`.
+/// Fails unless `text` has the form `host:port`.
 pub(super) fn check(text: &str) -> Result<(), AddressError> {
     let invalid = |reason| {
         Err(AddressError {
@@ -112,7 +112,7 @@ pub fn parse_peers(text: &str, tls_enabled: bool) -> Result<Vec<PeerAddress>, Ve
     }
 }
 
-/// The nodes that found a cluster, according to the configuration of one node.
+/// The nodes that bootstrap a cluster, according to one node's configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeedSet {
     /// Sorted, without duplicates.
@@ -137,7 +137,7 @@ impl SeedSet {
         self.addresses.join(",")
     }
 
-    /// The hash of the text; never 0.
+    /// The hash of the canonical form; never 0.
     #[must_use]
     pub fn hash(&self) -> u64 {
         fingerprint(&self.text())
@@ -150,7 +150,7 @@ impl SeedSet {
     }
 }
 
-/// A hash of a text that is the same in every version and on every machine (XXH3); never 0.
+/// A hash (XXH3) that is stable across versions and machines; never 0.
 #[must_use]
 pub fn fingerprint(text: &str) -> u64 {
     XxHash3_64::oneshot(text.as_bytes()).max(1)

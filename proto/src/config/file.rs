@@ -3,7 +3,7 @@
 use figment::providers::Format;
 use serde::de::{DeserializeOwned, Error as _};
 
-/// TOML; errors are reported with their positions.
+/// A TOML format for figment that reports errors with their line and column.
 pub struct Toml;
 
 impl Format for Toml {

@@ -5,19 +5,19 @@
 #[derive(Debug, Clone, Copy)]
 pub struct ConfigKey {
     pub name: &'static str,
-    /// The lines of the comment above it.
+    /// The lines of the key's doc comment.
     pub lines: &'static [&'static str],
 }
 
 /// A section with its keys.
 #[derive(Debug, Clone, Copy)]
 pub struct ConfigSection {
-    /// The comment above it.
+    /// The section's doc comment.
     pub about: &'static str,
     pub keys: &'static [ConfigKey],
 }
 
-/// Declares a section: a struct with its defaults, and `SECTION` with the texts of its comments.
+/// Declares a section: a struct with its defaults, and a `SECTION` constant with its doc comments.
 #[macro_export]
 macro_rules! section {
     (

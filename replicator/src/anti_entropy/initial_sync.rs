@@ -24,14 +24,14 @@ pub enum SyncStep<'a> {
     FetchFrom(&'a Introduction),
     /// The node is complete.
     Finish,
-    /// No member can be asked now, for this reason.
+    /// No member can be synced from now; contains the reason.
     Wait(String),
 }
 
 impl InitialSync {
-    /// Chooses the next member to ask, complete members first. All reachable members are asked, because one may lack
-    /// what another received a moment ago. Members that are still syncing are asked only if no other member has more.
-    /// `other_members` are the addresses of the other members.
+    /// Chooses the next member to sync from, complete members first. All reachable members are used, because one may
+    /// lack what another received a moment ago. Members that are still syncing are used only if no complete member has
+    /// delivered its data. `other_members` are the addresses of the other members.
     #[must_use]
     pub fn next_step<'a>(
         &self,
@@ -99,7 +99,7 @@ mod tests {
         }
     }
 
-    /// The members that a node asks in turn, and whether it becomes complete. Those in `failing` deliver nothing.
+    /// Returns the members that a node syncs from, in order, and whether the sync finishes. Those in `failing` fail.
     fn run_sync(
         other_members: &[&str],
         live_peers: &[Introduction],

@@ -1,17 +1,17 @@
-//! Plans a comparison: which measurements to compare, and which time ranges to compare more closely. Pure.
+//! Pure planning logic: which measurements to compare, and which time ranges to compare in more detail.
 
 use std::collections::BTreeMap;
 
 use proto::v1::{Cell, ComparedTable, DigestScope, TableId};
 
-/// The lengths of cells in hours, from coarse to fine: about a year, two months, a week, a day, an hour.
+/// The time span of a digest cell at each level, in hours: about a year, two months, a week, a day, an hour.
 pub const CELL_HOURS: [u32; 5] = [12_288, 1_536, 192, 24, 1];
 /// Up to this many values, fetching all rows is faster than narrowing the difference down.
 const FETCH_ALL_MAX_VALUES: u64 = 50_000;
-/// Up to this many hours, all rows are fetched if this node has none.
+/// A range of up to this many hours is fetched completely if this node has no rows in it.
 const FETCH_ALL_MAX_HOURS: u32 = 24;
 
-/// Hours that a database excludes from comparisons in addition to the expired ones.
+/// The number of hours next to the expired ones that the database also excludes from comparisons.
 const EXPIRY_MARGIN_HOURS: i64 = 2;
 
 /// A measurement to compare between two nodes.
@@ -22,7 +22,7 @@ pub struct TablePair {
     pub from_hour: i64,
     /// Hours that one of the nodes is writing to. They are not compared.
     pub busy_hours: Vec<i64>,
-    /// Too many hours are being written to, so the measurement is skipped.
+    /// True if so many hours are being written to that the measurement is skipped.
     pub is_busy: bool,
 }
 
@@ -67,8 +67,8 @@ pub fn pair_tables(
             busy_hours: Vec::new(),
             is_busy: false,
         });
-        // Hours in which points expire may differ for a while, but their remaining points count when everything is
-        // compared.
+        // Hours that are about to expire may differ for a while, but a full comparison must include their remaining
+        // points.
         let from_hour = if include_busy {
             table.from_hour.saturating_sub(EXPIRY_MARGIN_HOURS)
         } else {

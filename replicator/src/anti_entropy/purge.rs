@@ -1,5 +1,5 @@
-//! Purges tombstones once every member has everything older and nothing older can arrive any more. The leader orders
-//! the purge for all nodes, so it does not depend on their clocks.
+//! Purges tombstones once every member has all older data and nothing older can still arrive. The leader commits the
+//! purge through Raft for all nodes, so it does not depend on their clocks.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,7 +12,7 @@ use crate::schema::propose;
 
 /// Anti-entropy intervals between two purges.
 const INTERVALS_PER_PURGE: u64 = 60;
-/// The number of bits in a version below its milliseconds.
+/// The number of low bits in a version that follow its millisecond timestamp.
 const VERSION_BITS: u32 = 22;
 
 /// The version below which every member has all writes and deletes; `None` if a member is unreachable or incomplete.
@@ -40,7 +40,7 @@ pub fn min_replicated_version(
         .filter(|version| *version > 0)
 }
 
-/// Updates how far all peers have come with this node's WAL. Proposes a purge if this node is the leader.
+/// Updates the version up to which all peers have this node's WAL. Proposes a purge if this node is the leader.
 pub async fn maybe_purge(node: &Arc<Node>) {
     let Some(state) = node.database_status.state.borrow().clone() else {
         return;
@@ -156,7 +156,7 @@ mod tests {
         assert_eq!(
             min_version(&[live_peers[0].clone(), lagging]),
             None,
-            "it lacks a delete"
+            "the peer may lack a delete"
         );
         assert_eq!(
             min_version(&[peer("b", true, 40), peer("c", false, 60)]),

@@ -13,7 +13,7 @@ use tonic::Streaming;
 
 use crate::node::Node;
 
-/// A response may require reading all files.
+/// Long, because a response may require reading all files.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The node that has the data.

@@ -13,9 +13,9 @@ use super::replica::Replica;
 use crate::node::Node;
 use crate::node::sessions::SessionReport;
 
-/// Longest silence of a peer while it streams rows.
+/// The longest time that a peer may send nothing while it streams rows.
 const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Time that this node has to apply schema changes that the peer has already applied.
+/// The time allowed for this node to apply schema changes that the peer has already applied.
 const SCHEMA_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

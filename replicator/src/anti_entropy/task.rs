@@ -18,7 +18,7 @@ use crate::reminder::WarningThrottle;
 
 /// Interval between two checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Pause after a failed session.
+/// The delay after a failed session.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The gaps that close once this node has all data of a peer: gaps in the peer's own WAL, and gaps that a complete peer
@@ -185,7 +185,7 @@ fn other_members(node: &Node) -> Vec<String> {
         .collect()
 }
 
-/// The recent introductions of the other members, except blocked ones.
+/// The latest heartbeats of the other live members, except blocked ones.
 fn live_members(node: &Node) -> Vec<Introduction> {
     let members = other_members(node);
     let heartbeats = node
@@ -294,7 +294,7 @@ mod tests {
         );
         let live_peers = [peer("b", 9, true, 100), peer("c", 8, true, 100)];
         assert_eq!(best_peer(&gaps, &live_peers), Some(("c".into(), 2)));
-        // The node that wrote WAL 7 is gone for good, and no other node has all of it.
+        // The node that wrote WAL 7 is permanently gone, and no other node has all of it.
         let (complete, incomplete) = (peer("b", 9, true, 99), peer("d", 10, false, 99));
         let source_for_lost_gap = |peer: &Introduction, wal_ids: &[u64]| {
             let choice = best_repair_peer(&gaps[..1], std::slice::from_ref(peer), Some(wal_ids));

@@ -1,4 +1,4 @@
-//! Founds or joins a cluster automatically.
+//! Bootstraps or joins a cluster automatically.
 
 pub mod plan;
 pub mod standalone;

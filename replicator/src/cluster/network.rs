@@ -59,7 +59,7 @@ fn unreachable<E: std::error::Error>(error: &ClusterError) -> RpcFailure<E> {
     RPCError::Unreachable(Unreachable::new(error))
 }
 
-/// Whether entries that fit into a message individually are too large together.
+/// Whether the entries exceed the message limit together, although each one fits by itself.
 fn is_too_large(request: &AppendEntriesRequest<TypeConfig>) -> bool {
     let bytes = request.entries.iter().map(|entry| match &entry.payload {
         EntryPayload::Normal(proposal) => proposal.change.len(),

@@ -2,8 +2,8 @@
 
 use crate::node::Node;
 
-/// Whether a node with the Raft identity of the member at this address is that member after a move, not a copy of its
-/// disk.
+/// Whether a node that has the Raft identity of the member at this address can be that member at a new address, rather
+/// than a copy of its disk.
 ///
 /// In a cluster of two, neither node can do anything without the other. So a copy does no harm there, and without this
 /// rule a moved node could not be readmitted.
@@ -29,7 +29,7 @@ fn is_live(node: &Node, cluster_addr: &str) -> bool {
 /// The current address of a member.
 #[must_use]
 pub fn current_address(node: &Node, raft_id: u64, cluster_addr: &str) -> String {
-    // Every Raft message passes through here, and larger clusters need no search.
+    // Fast path: every Raft message passes through here, and larger clusters need no search.
     if !may_have_moved(node, cluster_addr) {
         return cluster_addr.to_string();
     }

@@ -1,11 +1,11 @@
-//! Decides whether to accept a node that introduces itself.
+//! Decides whether to accept the sender of a heartbeat.
 
 use proto::v1::{Introduction, Sender};
 use proto::{ClusterError, ErrorCode, PROTOCOL_VERSIONS};
 
 use crate::node::Node;
 
-/// Checks whether this node may communicate with a node that introduces itself.
+/// Checks whether this node may communicate with the sender of a heartbeat.
 ///
 /// # Errors
 /// The reason to reject the node.

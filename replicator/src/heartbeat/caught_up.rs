@@ -1,10 +1,10 @@
-//! Decides which node may run continuous queries. A node that lacks points would store incomplete results for good.
+//! Decides which node may run continuous queries. A node that lacks points would store permanently incomplete results.
 
 use proto::v1::Introduction;
 
 use super::introduction::sender_address;
 
-/// Whether another node has undelivered entries for `node` that have waited for long.
+/// Whether another node has a backlog of undelivered entries for `node`.
 fn is_behind(node: &Introduction, introductions: &[Introduction]) -> bool {
     let address = sender_address(node);
     let mut lagging = introductions.iter().flat_map(|other| &other.behind);

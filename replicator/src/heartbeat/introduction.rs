@@ -1,11 +1,11 @@
-//! The introduction that a node sends with every heartbeat.
+//! Builds the `Introduction`: the state that a node sends with every heartbeat.
 
 use proto::PROTOCOL_VERSIONS;
 use proto::v1::{Introduction, Protocol, RaftPhase};
 
 use crate::node::Node;
 
-/// The introduction of this node.
+/// This node's state, as reported in heartbeats.
 #[must_use]
 pub fn introduction(node: &Node) -> Introduction {
     let state = node.database_status.state.borrow().clone();
@@ -63,14 +63,14 @@ fn lagging_peers(node: &Node) -> Vec<String> {
     })
 }
 
-/// The database address of the introduced node.
+/// The database address of a heartbeat's sender.
 #[must_use]
 pub fn sender_address(introduction: &Introduction) -> String {
     let sender = introduction.sender.as_ref();
     sender.map_or_else(String::new, |sender| sender.cluster_addr.clone())
 }
 
-/// Whether the introduced node already belongs to a cluster, or has begun to found one.
+/// Whether a heartbeat's sender already belongs to a cluster, or has begun to bootstrap one.
 #[must_use]
 pub fn has_started_raft(introduction: &Introduction) -> bool {
     matches!(introduction.phase(), RaftPhase::Begun | RaftPhase::Formed)

@@ -1,4 +1,4 @@
-//! An in-memory hint log, for simulations that keep it over a restart.
+//! An in-memory hint log, for simulations that keep it across restarts.
 
 use std::collections::BTreeMap;
 

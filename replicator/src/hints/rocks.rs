@@ -69,7 +69,7 @@ impl RocksHintStore {
         self.db
             .write_opt(batch, &rocks::sync_write_options())
             .map_err(|error| {
-                // RocksDB reports a full disk as such. In that case nothing was written.
+                // A full disk is recoverable, because nothing was written.
                 let message = error.to_string();
                 if message.contains("No space left") {
                     return self.io_error(message);

@@ -124,7 +124,7 @@ impl HintTask {
         Ok(true)
     }
 
-    /// Determines the waiting time of peers whose next entries are only on disk.
+    /// Updates the age of the oldest hint for peers whose next entries are only on disk.
     async fn update_hint_ages(&self) -> Result<(), HintError> {
         let lagging_peers = self.queue.read(|queue| queue.peers_behind_ring());
         if lagging_peers.is_empty() {

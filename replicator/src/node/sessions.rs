@@ -23,7 +23,7 @@ pub struct SessionReport {
 /// The sessions of this node.
 #[derive(Debug, Default)]
 pub struct SessionStats {
-    /// Progress of the running session.
+    /// The progress of the running session, in percent.
     percent: AtomicU32,
     last_sessions: Mutex<BTreeMap<String, LastSession>>,
     pub completed: AtomicU64,

@@ -76,7 +76,7 @@ impl FlowControl {
     }
 }
 
-/// The meaning of a response.
+/// The outcome of a request, according to the peer's response.
 #[derive(Debug, PartialEq, Eq)]
 pub enum SendOutcome {
     /// The peer has all entries on disk.
@@ -171,7 +171,7 @@ impl PeerPipeline {
         }
     }
 
-    /// Asks the peer for its position.
+    /// Requests the peer's watermark by sending an empty batch.
     async fn probe_watermark(&mut self) -> Result<PeerResponse, String> {
         let empty_batch = EntryBatch {
             after: 0,

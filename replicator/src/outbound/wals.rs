@@ -16,7 +16,7 @@ use crate::replication::state::{HintRange, QueueLimits, ReplicationQueue, start_
 use crate::wal_reader::cursors::{CursorFile, SavedCursor};
 use crate::wal_reader::{follow, progress};
 
-/// Memory for own entries in bytes, shared by all pipelines.
+/// The memory for this node's entries in bytes, shared by all pipelines.
 const RING_BYTES: usize = 64 << 20;
 /// Milliseconds that an entry waits for a peer before it goes to the hint log.
 const HINT_DELAY_MS: u64 = 2000;
@@ -28,7 +28,7 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
     let mut current_wal: Option<LogId> = None;
     let mut started_wals: Vec<LogId> = Vec::new();
     loop {
-        // Data from before a node was in a cluster is not replicated until the node founds one.
+        // Data written before the node was in a cluster is not replicated until the node bootstraps one.
         let state = node.database_status.state.borrow().clone();
         let state = state.filter(|state| !state.has_own_schema);
         let wal_id = state.as_ref().map(|state| LogId(state.log_id));
@@ -106,7 +106,7 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
             if let Err(error) = result {
                 node.alarms
                     .fatal
-                    .send_replace(Some(format!("replication ended: {error}")));
+                    .send_replace(Some(format!("replication task failed: {error}")));
             }
         }
     }
@@ -176,7 +176,7 @@ async fn publish_pipeline_states(node: Arc<Node>, pipelines: Arc<PipelineSet>) {
     }
 }
 
-/// Waits until every peer has confirmed everything, or was told about a gap.
+/// Waits until every peer has confirmed all entries or has been notified of a gap.
 async fn wait_until_sent(queue: &SharedQueue) {
     let mut changes = queue.subscribe();
     loop {

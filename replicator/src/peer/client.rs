@@ -106,7 +106,7 @@ impl PeerClient {
         self.call(request, timeout).await
     }
 
-    /// Fetches a page from the peer's database.
+    /// Sends a `GET` request to the peer's database and returns the body.
     ///
     /// # Errors
     /// When there is no response, or its status is not 200.
@@ -129,7 +129,7 @@ impl PeerClient {
         }
     }
 
-    /// Whether the database accepts credentials for a page.
+    /// Whether the database accepts the credentials for a path.
     ///
     /// # Errors
     /// When there is no response.

@@ -4,11 +4,11 @@ use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 
-/// The number of measurements to keep per peer.
+/// The number of clock samples to keep per peer.
 const MAX_SAMPLES: usize = 8;
 
-/// The four timestamps of a heartbeat in nanoseconds: the inner ones from the peer's wall clock, the outer ones from
-/// this node's monotonic clock.
+/// The four timestamps of a heartbeat in nanoseconds. `received_ns` and `responded_ns` come from the peer's wall clock,
+/// `sent_ns` and `returned_ns` from this node's monotonic clock.
 #[derive(Debug, Clone, Copy)]
 pub struct ClockExchange {
     pub sent_ns: i64,
@@ -32,7 +32,7 @@ impl ClockExchange {
     }
 }
 
-/// The last measurements of a peer.
+/// The latest clock samples of a peer.
 #[derive(Debug, Clone, Default)]
 pub struct ClockSamples(VecDeque<(i64, i64)>);
 
@@ -63,7 +63,7 @@ const JUMP_THRESHOLD_NS: i64 = 1_000_000_000;
 #[derive(Debug, Default)]
 pub struct ClusterTime(Mutex<Option<TimeEstimate>>);
 
-/// Times of the monotonic clock, in nanoseconds.
+/// An estimate of cluster time, relative to the monotonic clock, in nanoseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct TimeEstimate {
     /// The offset of cluster time from the monotonic clock.
@@ -85,8 +85,8 @@ impl ClusterTime {
     }
 }
 
-/// Takes the lower median of three or more clocks. With only one or two, no majority can tell which clock is wrong.
-/// Then a clock that has not jumped wins, and after a while the nearest one.
+/// Takes the lower median of three or more clocks. With only one or two, no majority can identify the wrong clock: a
+/// clock that has not jumped wins, and if all have jumped, the nearest one wins after [`SUSPECT_PERIOD_NS`].
 fn estimate_time(
     previous: Option<TimeEstimate>,
     mut offsets: Vec<i64>,
@@ -126,7 +126,7 @@ mod tests {
     fn offset_comes_from_fastest_exchange() {
         let mut samples = ClockSamples::default();
         assert_eq!(samples.offset_ns(), None);
-        // The peer is 1,000 ahead, and the way back takes 300 longer.
+        // The peer is 1,000 ahead, and the response takes 300 longer.
         samples.add(&ClockExchange {
             sent_ns: 0,
             received_ns: 1100,

@@ -11,7 +11,7 @@ use tokio_util::either::Either;
 
 use crate::sockets::{Sockets, Stream};
 
-/// Includes the TLS handshake.
+/// The timeout for a connection attempt, including the TLS handshake.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A byte stream to a peer, with or without TLS.

@@ -1,4 +1,4 @@
-//! The directory of the other nodes: their addresses, connections and last introductions.
+//! The directory of the other nodes: their addresses, connections and last heartbeats.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,13 +22,13 @@ use super::tls::SharedTls;
 use crate::clock::NodeClock;
 use crate::sockets::Sockets;
 
-/// Clocks of peers that have been silent for longer do not count.
+/// The clock samples of a peer are ignored once it has been silent for this long.
 const MAX_CLOCK_SAMPLE_AGE: Duration = Duration::from_secs(30);
 
 /// gRPC client of another replicator.
 pub type PeerRpcClient = PeerClient<Channel>;
 
-/// The last introduction of a peer.
+/// The last heartbeat from a peer.
 #[derive(Debug, Clone)]
 pub struct Heartbeat {
     pub received_at: Instant,
@@ -42,7 +42,7 @@ struct PeerInfo {
     /// The address of its replicator, once known.
     replicator_addr: Option<String>,
     client: Option<(String, PeerRpcClient)>,
-    /// A separate connection, so that nothing delays heartbeats.
+    /// Uses a separate connection, so that other traffic cannot delay Raft heartbeats.
     raft_client: Option<(String, PeerRpcClient)>,
     last_heartbeat: Option<Heartbeat>,
     clock_samples: ClockSamples,
@@ -68,7 +68,7 @@ pub struct PeerDirectory {
 }
 
 impl PeerDirectory {
-    /// `scheme` applies to peers that the configuration does not name.
+    /// `scheme` applies to peers that are not listed in the configuration.
     #[must_use]
     pub fn new(
         local_address: &str,
@@ -142,7 +142,7 @@ impl PeerDirectory {
         &self.tls
     }
 
-    /// The network of connections to peers.
+    /// The network used to connect to peers.
     #[must_use]
     pub fn sockets(&self) -> &Arc<dyn Sockets> {
         &self.sockets
@@ -230,7 +230,7 @@ impl PeerDirectory {
         request
     }
 
-    /// Stores the introduction of a peer.
+    /// Records a heartbeat from a peer.
     pub fn record_heartbeat(
         &self,
         introduction: Introduction,
@@ -257,7 +257,7 @@ impl PeerDirectory {
         });
     }
 
-    /// Blocks a peer for a reason, or unblocks it.
+    /// Blocks a peer for the given reason; `None` unblocks it.
     pub fn set_block_reason(&self, address: &str, reason: Option<String>) {
         if let Some(info) = self.peers.lock().get_mut(address) {
             if let Some(reason) = &reason
@@ -299,13 +299,13 @@ impl PeerDirectory {
         self.peers.lock().get(address)?.block_reason.clone()
     }
 
-    /// The last introduction of a peer.
+    /// The last heartbeat from a peer.
     #[must_use]
     pub fn last_heartbeat(&self, address: &str) -> Option<Heartbeat> {
         self.peers.lock().get(address)?.last_heartbeat.clone()
     }
 
-    /// The introductions of all peers within `max_age`.
+    /// The last heartbeat of each peer, unless it is older than `max_age`.
     #[must_use]
     pub fn heartbeats_within(&self, max_age: Duration) -> Vec<Heartbeat> {
         let peers = self.peers.lock();
@@ -324,7 +324,7 @@ impl PeerDirectory {
         Some(offset_ns.saturating_sub(self.wall_clock_offset_ns()) / 1_000_000)
     }
 
-    /// Whether this node's clock was compared with enough others to detect a wrong one, or with all that respond.
+    /// Whether cluster time is known: at least two peers have provided clock samples, or all peers were contacted.
     #[must_use]
     pub fn is_time_known(&self) -> bool {
         is_time_known(&self.peers.lock())
@@ -367,5 +367,5 @@ fn is_time_known(peers: &BTreeMap<String, PeerInfo>) -> bool {
     sampled.count() >= 2 || peers.values().all(|info| info.was_contacted)
 }
 
-/// Shared by all clients of peers.
+/// A directory shared by all peer clients.
 pub type SharedDirectory = Arc<PeerDirectory>;

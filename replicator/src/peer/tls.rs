@@ -8,10 +8,10 @@ use rustls::{ClientConfig, ServerConfig};
 
 use crate::config::Config;
 
-/// The current TLS configuration of both directions.
+/// The current TLS configuration for incoming and outgoing connections.
 #[derive(Clone)]
 pub struct PeerTls {
-    /// For HTTP/1.1. `http2` is for gRPC.
+    /// The client configuration for HTTP/1.1; `http2` is the one for gRPC.
     pub http1: Arc<ClientConfig>,
     pub http2: Arc<ClientConfig>,
     /// `None` when this node serves without TLS.
@@ -21,7 +21,7 @@ pub struct PeerTls {
     files: TlsFiles,
 }
 
-/// Reloaded when a file changes.
+/// A TLS configuration that is reloaded when one of its files changes.
 pub type SharedTls = Arc<Reloadable<PeerTls>>;
 
 #[derive(Clone)]
@@ -30,10 +30,10 @@ struct TlsFiles {
     client: ClientTlsFiles,
 }
 
-/// Loads the files that the configuration names.
+/// Loads the configured certificate and key files.
 ///
 /// # Errors
-/// Names the file that cannot be used.
+/// When a file cannot be used. The error includes its path.
 pub fn load(config: &Config) -> Result<SharedTls, TlsError> {
     let path = |text: &str| (!text.is_empty()).then(|| PathBuf::from(text));
     let server = &config.server;

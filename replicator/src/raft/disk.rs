@@ -17,7 +17,7 @@ pub struct DiskBatch {
 
 /// An ordered map on disk.
 pub trait RaftDisk: Send + Sync + 'static {
-    /// Deletes, then puts, durably.
+    /// Applies a batch durably: first the range delete, then the puts.
     ///
     /// # Errors
     /// When the changes may not be on disk.
@@ -27,13 +27,13 @@ pub trait RaftDisk: Send + Sync + 'static {
     /// When the disk cannot be read.
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, String>;
 
-    /// The records in a range of keys, whose end is excluded.
+    /// The records with keys in `from..to`.
     ///
     /// # Errors
     /// When the disk cannot be read.
     fn scan(&self, from: &[u8], to: &[u8]) -> Result<Vec<KeyValue>, String>;
 
-    /// The last record in a range of keys, whose end is excluded.
+    /// The last record with a key in `from..to`.
     ///
     /// # Errors
     /// When the disk cannot be read.
@@ -89,8 +89,8 @@ mod rocks {
     pub struct RocksDisk(DB);
 
     impl RocksDisk {
-        /// Opens or creates the database in the directory that also has the identity. A corrupt log has lost votes, so
-        /// the identity is discarded: it must not vote again.
+        /// Opens or creates the database in the directory that contains the Raft identity. A corrupt Raft log may have
+        /// lost votes, so the identity is then discarded to keep it from voting again.
         ///
         /// # Errors
         /// When the directory cannot be used, or is in use.

@@ -1,4 +1,4 @@
-//! The Raft identity of this disk. It is durable before any Raft message is answered.
+//! The Raft identity stored on this disk. It is persisted before the node responds to any Raft message.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaftIdentity {
     raft_id: String,
-    /// The seed set of the cluster that the identity was created to found; empty if it was created to join one.
+    /// The seed set of the new cluster if this node is a founding member; empty if it joins an existing cluster.
     pub seeds: String,
 }
 

@@ -65,7 +65,7 @@ impl LogStore {
         }
     }
 
-    /// Removes everything, after the identity was discarded.
+    /// Removes all records. Called after the identity was discarded.
     ///
     /// # Errors
     /// When the disk cannot be written.

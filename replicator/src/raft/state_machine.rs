@@ -1,5 +1,5 @@
-//! The database as the state machine of Raft. Calls wait for an unresponsive database, because an error would stop
-//! Raft for good.
+//! The database as the Raft state machine. Calls are retried while the database is unresponsive, because an error
+//! would stop Raft permanently.
 
 // The traits of the Raft library require its large errors unboxed.
 #![allow(clippy::result_large_err)]
@@ -30,7 +30,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// Largest request to apply entries, in bytes.
 const MAX_APPLY_BYTES: usize = 16 << 20;
 
-/// The database as Raft sees it.
+/// Adapts the database to Raft's state machine interface.
 #[derive(Clone)]
 pub struct StateMachine {
     database: LocalDatabase,

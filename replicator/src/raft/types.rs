@@ -8,7 +8,7 @@ use proto::{ClusterError, ErrorCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// A member of the cluster. Its address is spelled the same on all nodes.
+/// A member of the cluster. All nodes use the same address string for it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaftNode {
     pub addr: String,
@@ -100,7 +100,7 @@ pub fn encode_membership(stored: &RaftMembership) -> Result<Membership, ClusterE
     })
 }
 
-/// The members as messages carry them.
+/// Converts the members to their protobuf form.
 #[must_use]
 pub fn to_members(stored: &RaftMembership) -> Vec<Member> {
     let voters: Vec<u64> = stored.voter_ids().collect();

@@ -2,13 +2,13 @@
 
 use proto::v1::{Member, RaftPhase};
 
-/// The state of Raft, for tasks that do not take part in it.
+/// A copy of the Raft state, for tasks outside Raft.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftView {
     pub phase: RaftPhase,
     /// 0 if there is none.
     pub raft_id: u64,
-    /// The hash of the seed set that the founding identity was created for; 0 if this node is no founder.
+    /// The hash of the seed set that this node's identity was created for; 0 unless the node is a founding member.
     pub founding_hash: u64,
     pub is_rejoining: bool,
     pub term: u64,

@@ -24,7 +24,7 @@ pub struct SharedQueue {
     pub rewind_request: watch::Sender<Option<u64>>,
     /// Whether this is the current WAL of the database, which the WAL reader follows.
     pub is_followed: bool,
-    /// The position that may be acknowledged, because the cursors for it are saved.
+    /// The position that may be acknowledged to the database, because the corresponding cursors are saved.
     pub acknowledged: AtomicU64,
     started_at: Instant,
 }

@@ -2,12 +2,12 @@
 //!
 //! This node's own entries arrive in order. They stay in memory, in the *ring*, until every peer has confirmed them or
 //! they are in the hint log on disk. Each peer has a cursor, `confirmed`. A peer is *hinting* while it is behind the
-//! ring, or once its next entry has waited for too long. Then all entries from the lowest cursor of a hinting peer on
-//! go into the hint log, each of them once. They stay there until every peer has confirmed them.
+//! ring, or once its next entry has waited for too long. All entries above the lowest cursor of the hinting peers are
+//! then written to the hint log, once each. They stay there until every peer has confirmed them.
 //!
-//! After each call, an entry that some peer has not confirmed is in the ring, in the hint log, or behind a gap that the
-//! peer will be told about. Everything up to the *acknowledged* position is, for each peer, confirmed, in the hint log,
-//! or lost for good.
+//! Invariants: an entry that some peer has not confirmed is in the ring, in the hint log, or in a gap that will be
+//! reported to that peer. For each peer, every entry up to the *acknowledged* position is confirmed, in the hint log,
+//! or permanently lost.
 //!
 //! The database truncates its WAL only up to the acknowledged position, unless the WAL exceeds its own limits of size
 //! or age. Entries that are lost that way, or to the limits of the hint log, become a gap, which anti-entropy closes.
@@ -56,7 +56,7 @@ pub struct HintRange {
 /// The replication position of a peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PeerCursor {
-    /// The peer has confirmed everything up to this position, or it lies in a gap. The next request starts here.
+    /// All entries up to this position are confirmed by the peer or part of a gap. The next request starts here.
     pub confirmed: u64,
     /// Between `confirmed` and this position there are only entries of other nodes, so the peer lacks nothing.
     pub scanned_through: u64,
@@ -102,7 +102,7 @@ pub struct HintBatch {
     pub frames: Vec<Frame>,
 }
 
-/// The replication state of one WAL towards all peers.
+/// The replication state of one WAL for all peers.
 #[derive(Debug)]
 pub struct ReplicationQueue {
     limits: QueueLimits,
@@ -119,7 +119,7 @@ pub struct ReplicationQueue {
 }
 
 impl ReplicationQueue {
-    /// Creates a queue that begins above `after`. `hint_range` is the range that the hint log already covers.
+    /// Creates a queue that starts after `after`. `hint_range` is the range that the hint log already covers.
     #[must_use]
     pub fn new(limits: QueueLimits, after: u64, hint_range: Option<HintRange>) -> Self {
         Self {
@@ -225,7 +225,7 @@ impl ReplicationQueue {
         }
     }
 
-    /// Starts again above a lower position, from which the WAL still has entries that a peer lacks.
+    /// Restarts from an earlier position, to read entries that a peer lacks from the WAL again.
     pub fn rewind(&mut self, after: u64) {
         if after < self.floor {
             self.ring.clear();
@@ -347,7 +347,7 @@ impl ReplicationQueue {
         position >= lowest
     }
 
-    /// The position up to which each own entry is, for every peer, confirmed, in the hint log, or lost.
+    /// The position up to which each local entry is, for every peer, confirmed, in the hint log, or lost.
     #[must_use]
     pub fn acknowledged(&self) -> u64 {
         let safe_position = |cursor: &PeerCursor| self.safe_position(cursor);
@@ -364,8 +364,8 @@ impl ReplicationQueue {
             && range.from <= position
             && range.through > position
         {
-            // Not higher, even if only entries of other nodes follow: after a restart, only the range proves that
-            // nothing is missing.
+            // Stops at the end of the range even if only entries of other nodes follow: after a restart, only the range
+            // proves that nothing is missing.
             return range.through;
         }
         let has_no_backlog = first_above(&self.ring, position) == self.ring.len();
@@ -406,7 +406,7 @@ impl ReplicationQueue {
     }
 }
 
-/// The position above which to read the WAL after a start, given the peers' cursors and the range of the hint log.
+/// The position after which to read the WAL at startup, given the peers' cursors and the range of the hint log.
 #[must_use]
 pub fn start_position(cursors: impl Iterator<Item = u64>, hints: Option<HintRange>) -> u64 {
     let resume_position = |cursor: u64| match hints {

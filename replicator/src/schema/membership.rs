@@ -103,8 +103,8 @@ async fn wait_for_heartbeat(node: &Node, address: &str) -> bool {
     true
 }
 
-/// Adds a node. If its node id was known at another address, the node has moved with its disks. The old address is
-/// removed once its heartbeats stop.
+/// Plans to add a node. If its id is known at another address, the node has moved with its disks. The old address is
+/// removed once its heartbeats have stopped.
 async fn plan_addition(node: &Node, added: ListedMember) -> Result<SetMembers, ClusterError> {
     let reject = |message: String| ClusterError::new(ErrorCode::MembersRefused, message);
     if !(1..=proto::ids::MAX_NODE_ID).contains(&added.node_id) {

@@ -14,7 +14,7 @@ const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(5);
 enum MemberState {
     Reachable,
     Unreachable,
-    /// The member responds, but its disk is not the one that Raft counts on.
+    /// The member responds, but with a different Raft id: it has lost its Raft log.
     RaftLogLost,
 }
 
@@ -83,8 +83,8 @@ fn format_message(members: &[(String, MemberState)]) -> String {
     } else {
         "respond"
     };
-    // A leader could readmit nodes that lost their log, but its election needs a majority of members that still have
-    // one.
+    // A leader could readmit nodes that lost their Raft log, but electing one requires a majority of members that still
+    // have theirs.
     let remedy = if 2 * (total - log_lost.len()) > total {
         ""
     } else {

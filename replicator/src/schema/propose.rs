@@ -1,6 +1,6 @@
 //! Proposes schema changes to the leader.
 //!
-//! A proposal is repeated until the leader responds; its request id keeps it from being applied twice. The leader
+//! A proposal is retried until the leader responds; its request id keeps it from being applied twice. The leader
 //! checks the clocks and appends the change to the Raft log, and each node's state machine hands it to its database.
 //! The proposer waits until its own node has applied the change, and for a drop also for the other reachable members. A
 //! node that was down gets the entry, or a snapshot of the schema, when it returns. Points that arrive late for a
@@ -76,7 +76,7 @@ async fn propose_and_wait(
     })
 }
 
-/// Asks the leader until it responds. The request id keeps a change from being applied twice.
+/// Retries until the leader responds. The request id keeps a change from being applied twice.
 async fn commit_with_retry(
     node: &Arc<Node>,
     request: &ProposeRequest,
@@ -177,7 +177,7 @@ fn check_version(
 /// Appends a change from the node `origin` to the Raft log of this node, the leader.
 ///
 /// # Errors
-/// When this node no longer leads, or one of the two nodes has a wrong clock.
+/// When this node is no longer the leader, or one of the two nodes has a wrong clock.
 pub async fn commit_as_leader(
     node: &Node,
     raft: &Raft,

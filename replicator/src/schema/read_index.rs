@@ -13,7 +13,7 @@ use crate::raft::types::Raft;
 
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The leader's committed index, counted from 1.
+/// The leader's committed index, starting at 1.
 ///
 /// # Errors
 /// When there is no leader, or no majority responds.
@@ -67,7 +67,7 @@ async fn query_leader(node: &Arc<Node>) -> Result<u64, ClusterError> {
 /// The committed index of this node, the leader.
 ///
 /// # Errors
-/// When this node no longer leads, or no majority responds.
+/// When this node is no longer the leader, or no majority responds.
 pub async fn local_read_index(raft: &Raft) -> Result<u64, ClusterError> {
     match raft.get_read_log_id().await {
         Ok((log_id, _)) => Ok(log_id.map_or(0, |log_id| log_id.index + 1)),

@@ -1,4 +1,4 @@
-//! Decides who may read the metrics, by asking the database, which knows its users.
+//! Authorizes requests for metrics by checking their credentials with the database.
 
 use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, HeaderValue};
@@ -8,7 +8,7 @@ use proto::config::{PeerAddress, Scheme};
 use crate::node::Node;
 use crate::peer::client::PeerClient;
 
-/// Remembers the last credentials that the database accepted, for use while it does not respond.
+/// Remembers the last credentials that the database accepted, as a fallback while the database is down.
 #[derive(Default)]
 pub struct MetricsAccess(Mutex<Option<HeaderValue>>);
 

@@ -191,7 +191,7 @@ pub fn metrics_markdown() -> String {
     text
 }
 
-/// Answers an HTTP request other than gRPC.
+/// Handles a plain HTTP (non-gRPC) request.
 #[must_use]
 pub fn handle_request(node: &Node, path: &str) -> Response<Full<Bytes>> {
     match path {

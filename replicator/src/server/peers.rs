@@ -227,7 +227,7 @@ impl Peer for PeerService {
         self.check_sender(message.sender.as_ref())?;
         let timeout = Duration::from_millis(message.timeout_ms.min(MAX_WAIT_MS));
         let deadline = tokio::time::Instant::now() + timeout;
-        // The response has the index that was reached by then.
+        // On timeout, the response carries the index reached so far.
         let _timeout = propose::wait_applied_locally(&self.node, message.index, deadline).await;
         let applied = *self.node.raft.applied.borrow();
         Ok(Response::new(WaitAppliedResponse { applied }))
@@ -250,7 +250,7 @@ impl PeerService {
         request.ok_or_else(|| ClusterError::new(ErrorCode::Malformed, "the request is empty"))
     }
 
-    /// Rejects nodes with which this node does not communicate.
+    /// Rejects a sender that belongs to another cluster or uses another node's id.
     fn check_sender(&self, sender: Option<&Sender>) -> Result<(), ClusterError> {
         let malformed = || ClusterError::new(ErrorCode::Malformed, "the message has no sender");
         let sender = sender.ok_or_else(malformed)?;

@@ -1,5 +1,4 @@
-//! The positions of peers, saved for a restart. They need not be current, because peers skip entries that they already
-//! have.
+//! The cursors of peers, saved for a restart. They may be stale, because peers skip entries that they already have.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

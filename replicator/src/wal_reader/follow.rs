@@ -15,7 +15,7 @@ use crate::replication::state::WalItem;
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// The reason why following ended for good.
+/// The reason why the reader stopped following a WAL.
 #[derive(Debug, PartialEq, Eq)]
 pub enum FollowEnd {
     /// The database has a new WAL.
@@ -104,7 +104,7 @@ fn enqueue(queue: &SharedQueue, item: FollowItem, consumed_bytes: &AtomicU64) {
     }
 }
 
-/// Goes back to a lower position, as far as the WAL still has the entries.
+/// Rewinds the queue to `after`, or to the oldest position that the WAL still has.
 async fn rewind(
     database: &LocalDatabase,
     queue: &SharedQueue,

@@ -78,7 +78,7 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
             db_id: choose_id(sender.as_ref().map(|sender| sender.db_id), db_id),
             position: cursor.confirmed,
             gap_end: if cursor.has_pending_gap {
-                // A gap that the peer was not told about yet.
+                // The gap has not been reported to the peer yet.
                 cursor.confirmed
             } else {
                 cursor.gap_end

@@ -11,7 +11,7 @@ use storage::{HybridClock, MonotonicClock, WallClock};
 
 const MAX_SKEW_MS: u64 = 10_000;
 
-/// The clocks of a machine, in the form that the engine uses.
+/// Adapts a machine's clocks to the engine's clock traits.
 struct ClockAdapter {
     node_clock: Arc<dyn NodeClock>,
     epoch: Instant,

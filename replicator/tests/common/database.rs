@@ -62,7 +62,7 @@ pub struct DiskState {
     pub schema_version: u64,
 }
 
-/// The knowledge of an observer who sees all databases.
+/// Records events across all databases, for checking invariants.
 #[derive(Debug, Default)]
 pub struct ClusterObserver {
     /// The applied entries of the Raft log, by index: term and content.
@@ -405,7 +405,7 @@ impl DatabaseModel {
 
     fn state_response(&self) -> StateResponse {
         let mut disk = self.disk.lock();
-        // Like a real database, the model assigns no version before its clock is known to be right.
+        // Like a real database, the model assigns no version before its clock is known to be correct.
         let version = if self.clock.is_time_known() {
             next_version(&mut disk, self.clock.now_ms())
         } else {
@@ -475,7 +475,7 @@ pub struct ModelServer {
     socket: Option<std::path::PathBuf>,
 }
 
-/// Listens on a socket file, or on the address that the configuration names.
+/// Listens on a socket file, or on the configured address.
 async fn listen_local(
     config: &Config,
     sockets: &dyn Sockets,

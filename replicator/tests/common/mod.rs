@@ -84,7 +84,7 @@ impl TestNode {
     }
 }
 
-/// Several nodes and their directory.
+/// A set of nodes in a temporary directory.
 pub struct TestCluster {
     pub nodes: Vec<TestNode>,
     directory: tempfile::TempDir,
@@ -154,7 +154,7 @@ impl TestCluster {
         .await;
     }
 
-    /// Waits until a node leads and all running nodes know the cluster id. Returns the leader.
+    /// Waits until there is a leader and all running nodes know the cluster id. Returns the leader's index.
     pub async fn leader(&self) -> usize {
         let running = || self.nodes.iter().filter(|node| node.replicator.is_some());
         wait_until("a leader, and the cluster's id everywhere", || {

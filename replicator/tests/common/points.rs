@@ -1,5 +1,5 @@
-//! Points that follow the rule of all nodes: the newest value of a key wins, the larger one of two equally new values
-//! wins, and a delete hides older values.
+//! A model of conflict resolution for points: the newest value of a key wins, the larger value breaks a tie, and a
+//! delete hides older values.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -38,14 +38,14 @@ impl Tombstone {
     }
 }
 
-/// The rule by which a database decides which values remain. All but the first one are wrong.
+/// The rule by which a database resolves conflicts. All variants but the first are deliberate bugs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ConflictRule {
     #[default]
     NewestWins,
-    /// A delete removes newer values, too.
+    /// A delete also removes newer values.
     DeleteRemovesNewer,
-    /// Of equally new values, the last one to arrive wins.
+    /// Among values with the same version, the last to arrive wins.
     LastArrivalWinsTies,
     /// Tombstones are purged at once, even if older values may still arrive.
     PurgesImmediately,
@@ -128,7 +128,7 @@ impl PointStore {
         }
     }
 
-    /// The payload with the points of some hours.
+    /// Encodes the points in a range of hours.
     pub fn encode_hours(&self, hours: (i64, i64)) -> Vec<u8> {
         let is_in_range = |key: &PointKey| (hours.0..=hours.1).contains(&i64::from(key.hour));
         let selected = self.values.iter().filter(|(key, _)| is_in_range(key));

@@ -9,7 +9,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 /// Runs a function on a separate thread, where the seed determines the random numbers of hash maps and libraries. Works
-/// once per process. Passes on a panic of the function.
+/// once per process. Returns an error if the function panics.
 pub fn run_seeded<T: Send + 'static>(
     seed: u64,
     run: impl FnOnce() -> T + Send + 'static,

@@ -1,5 +1,5 @@
-//! Deliberate faults, first of all disks that report writes which they have not done. The simulation must detect them,
-//! or it proves nothing.
+//! Deliberate bugs, such as disks that acknowledge writes without storing them. The simulation must detect each one,
+//! which shows that its checks work.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -10,7 +10,7 @@ use replicator::hints::{HintError, HintStore, HintedWal, MemoryHintStore};
 use replicator::raft::disk::{DiskBatch, KeyValue, MemoryDisk, RaftDisk};
 use replicator::replication::state::HintRange;
 
-/// A deliberate fault.
+/// A deliberate bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InjectedBug {
     None,
@@ -20,11 +20,11 @@ pub enum InjectedBug {
     Raft,
     /// Databases report a watermark ahead of the entries that they have.
     Watermarks,
-    /// Deletes remove newer values, too.
+    /// Deletes also remove newer values.
     Deletes,
     /// Tombstones are purged at once, while values that they hide may still arrive.
     Purges,
-    /// Of equally new values, the last one to arrive wins.
+    /// Among values with the same version, the last to arrive wins.
     Ties,
     /// A replicator that has lost its disk keeps its Raft identity.
     Identity,
@@ -99,7 +99,7 @@ impl HintStore for SimulatedHintStore {
     }
 }
 
-/// The disk of the Raft log: the content that processes see, and the content that survives a crash.
+/// A Raft disk that tracks separately what is visible to the process and what survives a crash.
 pub struct SimulatedRaftDisk {
     visible: RwLock<MemoryDisk>,
     durable: RwLock<MemoryDisk>,

@@ -1,4 +1,4 @@
-//! Invariants that hold at any time, and conditions that hold after the cluster has healed.
+//! Invariants that must always hold, and conditions that hold after the cluster has healed.
 
 pub mod clocks;
 pub mod points;

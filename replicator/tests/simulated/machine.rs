@@ -41,7 +41,7 @@ pub struct AcknowledgedWrite {
     pub position: u64,
     pub key: PointKey,
     pub value: VersionedValue,
-    /// The disk with the value was lost before another node had it.
+    /// Whether the disk was lost before the value was replicated to another node.
     pub may_be_lost: bool,
 }
 
@@ -223,14 +223,14 @@ impl Machine {
             match self.rng.below(12) {
                 0 => self.create_database(node).await,
                 1 => self.delete(node).await,
-                // Like a database whose points are in files.
+                // Simulates WAL truncation after a flush.
                 2 => self.model.truncate(self.model.acknowledged()),
                 _ => self.write(),
             }
         }
     }
 
-    /// Carries out the operator's command on any node except the one that it concerns.
+    /// Runs the operator's pending command, unless this node is its target.
     async fn run_operator_command(&self, node: &Arc<Node>) {
         let mut pending = self.history.command.lock().clone();
         let Some(command) =
@@ -325,7 +325,7 @@ impl Machine {
             max_time: i64::MAX,
             ..Delete::default()
         });
-        // Ignored, because the databases know the outcome.
+        // The result is not needed, because the observer records every applied delete.
         let _done = self.propose(node, kind).await;
     }
 }

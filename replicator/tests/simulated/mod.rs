@@ -22,7 +22,7 @@ use machine::{History, Machine, MembershipCommand};
 
 pub const NODES: usize = 3;
 
-/// Random numbers that a seed determines (SplitMix64).
+/// A seeded random number generator (SplitMix64).
 pub struct SeededRng(Mutex<random::SplitMixRng>);
 
 impl SeededRng {
@@ -55,10 +55,10 @@ pub enum Fault {
     Heal,
     /// Both processes of a node crash and restart.
     Restart(usize),
-    /// Both processes restart with empty disks. Happens once per run, because data that only one disk has may be lost,
-    /// and so may a majority.
+    /// Both processes restart with empty disks. Happens at most once per run, because a second loss could destroy the
+    /// last copy of some data, or the Raft majority.
     LoseDisks(usize, DiskLoss),
-    /// A member is removed, and added again once its disks are empty. Counts as a loss.
+    /// A member is removed, wiped and added again. Counts as a disk loss.
     Replace(usize),
     /// Sets a clock this many milliseconds ahead.
     SkewClock(usize, i64),
@@ -71,7 +71,7 @@ pub struct SimulatedCluster {
     history: Arc<History>,
     watermarks: WatermarkChecker,
     has_lost_disk: bool,
-    /// The node to empty once it is no longer a member.
+    /// The node to wipe once it is no longer a member.
     leaving_node: Option<usize>,
     trace: DefaultHasher,
     _home: tempfile::TempDir,
@@ -198,7 +198,7 @@ impl SimulatedCluster {
         }
     }
 
-    /// Checks everything that must hold at any time.
+    /// Checks all invariants.
     pub fn check(&mut self) {
         self.advance_replacement();
         self.watermarks.check(&self.machines);
@@ -221,7 +221,7 @@ impl SimulatedCluster {
         }
     }
 
-    /// A difference between the nodes, if there is one. Panics if the nodes can never have everything.
+    /// A difference between the nodes, if there is one. Panics if they have converged on the wrong data.
     pub fn difference(&self) -> Option<String> {
         if let Some(command) = &*self.history.command.lock() {
             let index = command.index + 1;

@@ -3,7 +3,7 @@
 //!
 //!     bench-client URL FILE CONNECTIONS LINES [gzip]   POST, LINES lines of FILE per request
 //!     bench-client URL - CONNECTIONS REQUESTS          GET, to measure the limit of the client itself
-//!     bench-client URL FILE CONNECTIONS 1 paths        GET each line of FILE; accepts gzip and unpacks it
+//!     bench-client URL FILE CONNECTIONS 1 paths        GET each line of FILE; accepts gzip and decompresses it
 //!
 //! Requests are created before the measurement starts. The output includes the client's CPU time, which shows whether the
 //! client or the server was the bottleneck.
@@ -24,7 +24,7 @@ use serde_json::json;
 
 type BoxResult<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
-/// The longest time for a response. If it takes longer, the run fails.
+/// The run fails if a response takes longer than this.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The unit of CPU time in Linux.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -32,7 +32,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// The requests to send, and their target.
 struct Workload {
     authority: String,
-    /// Heads and bodies.
+    /// The head and body of each request.
     requests: Vec<(String, Vec<u8>)>,
     next_request: AtomicUsize,
 }
@@ -210,7 +210,7 @@ fn send_on_connection(
         .get(load.next_request.fetch_add(1, Ordering::Relaxed))
     {
         let start = Instant::now();
-        // Small requests leave in one segment, like those of real clients.
+        // Small requests are sent in one TCP segment, like those of real clients.
         let sent = writer.write_vectored(&[IoSlice::new(head.as_bytes()), IoSlice::new(body)])?;
         if sent < head.len() {
             writer.write_all(&head.as_bytes()[sent..])?;

@@ -1,4 +1,4 @@
-//! Runs services as containers in a Docker engine of their own. Needs root, but no registry.
+//! Runs services as containers in a private Docker engine. Needs root, but no registry.
 
 use std::path::Path;
 use std::process::Command;
@@ -31,7 +31,7 @@ impl Containers {
     /// When an image cannot be built.
     pub fn new() -> Result<Self, String> {
         if !tools::is_root() {
-            return Err("only root starts a Docker engine of its own".to_string());
+            return Err("starting a private Docker engine needs root".to_string());
         }
         tools::program("dockerd", "docker.io")?;
         tools::program("docker-compose", "docker-compose")?;

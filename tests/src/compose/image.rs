@@ -1,4 +1,4 @@
-//! Reads from the Dockerfile how the programs of an image are run.
+//! Parses the Dockerfile to find out how each image runs its program.
 
 use std::collections::BTreeMap;
 use std::fs;

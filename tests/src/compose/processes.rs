@@ -15,7 +15,7 @@ use crate::network::Network;
 use crate::node::kill_and_reap;
 use crate::{dist, tools};
 
-/// The user id of the processes, which is the one in our images.
+/// The user id of the processes, the same as in our images.
 const USER: u32 = 1500;
 
 /// Mounts an empty overlay over the machine's files, and then the volumes (pairs of source and target, up to `--`).
@@ -48,7 +48,7 @@ exec chroot --userspec=1500:1500 "$root/all" "$@"
 pub struct Processes {
     running: BTreeMap<String, Child>,
     network: Network,
-    /// In the order of the hosts.
+    /// The service names, indexed by host.
     names: Vec<String>,
     /// The services in docker-compose.yml, with all variables substituted.
     services: Value,
@@ -63,7 +63,7 @@ fn resolve_services(profile: &str) -> Value {
         .arg(compose_file())
         .args(profile_flags(profile));
     let yaml = tools::run(compose.arg("config").envs([SECRET]));
-    // The YAML parser of `docker-compose` itself.
+    // Uses the same YAML parser as `docker-compose`.
     let to_json = "import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.argv[1])))";
     let json = tools::run(Command::new("/usr/bin/python3").args(["-c", to_json, &yaml]));
     let mut document: Value = serde_json::from_str(&json).expect("JSON");
@@ -108,7 +108,7 @@ impl Processes {
         names.position(|name| name == service).expect("a service")
     }
 
-    /// A directory or file that belongs to the processes and outlives them.
+    /// The directory of a volume, created on first use and owned by the services' user.
     fn volume(&self, name: &str) -> PathBuf {
         let path = self.directory.path().join("volumes").join(name);
         if !path.exists() {
@@ -123,7 +123,7 @@ impl Processes {
         target.map(image::read).unwrap_or_default()
     }
 
-    /// `env` with all variables of a service, in its working directory.
+    /// An `env` command prefix that sets the variables and working directory of a service.
     fn environment(&self, service: &str) -> Vec<String> {
         let mut image = self.image(service);
         let service_env = self.services[service]["environment"].as_object();
@@ -212,7 +212,7 @@ impl Processes {
             .args(or_default(&definition["entrypoint"], image.entrypoint))
             .args(or_default(&definition["command"], image.command))
             .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("the log again"))
+            .stdout(log.try_clone().expect("a second log handle"))
             .stderr(log);
         command.spawn().expect("a process")
     }
@@ -272,7 +272,7 @@ impl Services for Processes {
     }
 
     fn kill(&mut self, service: &str) {
-        let mut child = self.running.remove(service).expect("it runs");
+        let mut child = self.running.remove(service).expect("a running service");
         kill_and_reap(&mut child);
     }
 

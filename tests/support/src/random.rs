@@ -15,7 +15,7 @@ impl SplitMixRng {
         Self(seed)
     }
 
-    /// Any number.
+    /// A uniformly distributed 64-bit number.
     pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut mixed = self.0;
@@ -47,7 +47,7 @@ impl SplitMixRng {
     }
 }
 
-/// `TEST_SEED` and its aliases, which the Makefile and scripts name. The first that is set counts.
+/// `TEST_SEED` and the aliases that the Makefile and scripts use. The first one that is set wins.
 const SEED_VARIABLES: [&str; 6] = [
     "TEST_SEED",
     "BUCKET_SEED",
@@ -78,7 +78,7 @@ pub fn seed() -> u64 {
     seed_or(now.map_or(1, |since| since.as_nanos() as u64))
 }
 
-/// Only the seed in `TEST_SEED` if that is set, or else as many seeds from 0 as `count_variable` says.
+/// The seeds to run: only `TEST_SEED` if it is set, otherwise `0..n`, where `n` comes from `count_variable`.
 #[must_use]
 pub fn seeds(count_variable: &str, default_count: u64) -> Range<u64> {
     match given_seed() {

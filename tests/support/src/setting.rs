@@ -1,4 +1,4 @@
-//! Environment variables that make a test longer.
+//! Environment variables that scale tests up.
 
 /// The number in an environment variable, if it is set.
 #[must_use]

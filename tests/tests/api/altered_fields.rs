@@ -99,7 +99,7 @@ fn declared_type_is_enforced_until_field_is_dropped() {
     assert_eq!(alter(client, "float"), json!([2, 1, 0, 0]));
     for delete in ["DELETE FROM m WHERE time = 1", "DELETE FROM m"] {
         let _deleted = client.query("d", delete);
-        // In another shard group, too.
+        // The declared type also applies in other shard groups.
         let error = client.try_write("d", "m v=3i").unwrap().text();
         assert!(error.contains("already exists as type float"), "{error}");
     }

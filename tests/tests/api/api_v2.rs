@@ -193,7 +193,7 @@ fn delete_removes_only_matching_points() {
         (count(&node, "long.m"), count(&node, "long.other")),
         (7, 10)
     );
-    // Without a policy, all policies are affected, like with `DELETE`.
+    // Without a policy, all policies are affected, as with `DELETE`.
     assert_eq!(
         delete(&node, "db", BEGIN, END, "_measurement='m'").status,
         200
@@ -368,7 +368,7 @@ fn buckets_can_be_created_updated_and_dropped() {
     let (_sandbox, node) = populated_node();
     let send = |method: &str, path: &str, body: Value| {
         let reply = node.client().send(method, path, &[], body.to_string());
-        let reply = reply.expect("an answer");
+        let reply = reply.expect("a response");
         (reply.status, reply.text())
     };
     let rule = |seconds: u64| json!([{ "everySeconds": seconds }]);
@@ -442,7 +442,7 @@ fn routes_hide_database_existence_from_unauthorized_user() {
         std::fs::read_to_string(process_tests::tests_path("../docs/http.md")).expect("routes");
     let mut requests = Vec::new();
     for path in manual.lines().filter_map(|line| line.strip_prefix("## ")) {
-        // These differ from one moment to the next.
+        // The responses of these routes change over time.
         if !["/metrics", "/ready"].contains(&path) {
             let path = path.replace("{id}", "NAME%2Fautogen");
             let target = format!("{path}?db=NAME&database=NAME&bucket=NAME&name=NAME");
@@ -471,7 +471,7 @@ fn routes_hide_database_existence_from_unauthorized_user() {
             let target = format!("{}&u=guest&p=x", target.replace("NAME", name));
             let body = format!(r#"{{"name": "{name}/autogen"}}"#);
             let reply = node.client().send(method, &target, &[], body);
-            let reply = reply.expect("an answer");
+            let reply = reply.expect("a response");
             (reply.status, reply.text().replace(name, "NAME"))
         });
         assert_eq!(existing, missing, "{method} {target}");

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 const HOUR_NS: i64 = 3_600_000_000_000;
 
-/// Hours around a daylight saving change in Rome, and the points in each bucket of a day that starts at eight.
+/// Time ranges around DST changes in Rome: start, end, length in hours, and points per daily bucket (from 08:00).
 const DST_CHANGES: &[(&str, &str, i64, [i64; 4])] = &[
     (
         "2020-03-26T07:00:00Z",
@@ -180,7 +180,7 @@ const MINUTE_NS: i64 = HOUR_NS / 60;
 const DAY_NS: i64 = 24 * HOUR_NS;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Zones with changes in 2018: by an hour at night, at midnight, and by half an hour.
+/// Zones with DST changes in 2018: by an hour at night, at midnight, and by half an hour.
 const ZONES: &[&str] = &[
     "Europe/Berlin",
     "Atlantic/Azores",
@@ -188,7 +188,7 @@ const ZONES: &[&str] = &[
     "Australia/Lord_Howe",
     "UTC",
 ];
-/// 2018-03-15 and 2018-10-01: within the next 35 days each of the zones changes its clocks.
+/// 2018-03-15 and 2018-10-01: within the next 35 days each zone but UTC has a DST change.
 const SEASONS: [i64; 2] = [17_605 * DAY_NS, 17_805 * DAY_NS];
 const SEASON_NS: i64 = 35 * DAY_NS;
 
@@ -261,7 +261,7 @@ impl Rollup {
     }
 }
 
-/// Queries and the start of a season. `TEST_SEED` chooses others, `ROLLUPS` more of them.
+/// Random rollups and the start of a season. `TEST_SEED` sets the seed, and `ROLLUPS` the number of rollups.
 fn rollups(default_seed: u64) -> (Vec<Rollup>, i64, SplitMixRng) {
     let seed = seed_or(default_seed);
     let mut random = SplitMixRng::new(seed);
@@ -327,7 +327,7 @@ fn scheduled_runs_match_select_for_any_interval_offset_and_zone() {
     let client = node.client();
     write_season(client, start);
     rollups.iter().for_each(|rollup| rollup.create(client, ""));
-    // The node stops at the days on which clocks change, and at last long after all intervals have ended.
+    // The clock jumps to the days around DST changes, and finally to long after all intervals have ended.
     for day in [6, 7, 10, 11, 17, 18, 27, 28, 60] {
         let time = start + day * DAY_NS + random.between(0, 8 * 60) as i64 * MINUTE_NS;
         set_clock(time);
@@ -343,7 +343,7 @@ fn scheduled_runs_match_select_for_any_interval_offset_and_zone() {
         .for_each(|rollup| rollup.check(client, start + MINUTE_NS..i64::MAX));
 }
 
-/// The seconds since 1970 of a time in 2018 in RFC 3339.
+/// Parses an RFC 3339 time in 2018 into seconds since 1970.
 fn seconds(text: &str) -> i64 {
     const DAYS_BEFORE_MONTH: [i64; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
     let number = |offset: usize| text[offset..offset + 2].parse::<i64>().expect(text);

@@ -45,10 +45,10 @@ fn check(executor: &str) {
     assert_eq!(sum[0][1].as_f64(), Some(3.0), "{executor}");
 
     let deleted_file = files().remove(1);
-    std::fs::remove_file(&deleted_file).expect("the file was there");
+    std::fs::remove_file(&deleted_file).expect("the file exists");
     let reply = client
         .try_query("db", "SELECT v FROM m")
-        .expect("an answer");
+        .expect("a response");
     let name = deleted_file
         .file_name()
         .and_then(|name| name.to_str())
@@ -124,7 +124,7 @@ fn fixed_query_results(executor: &str) -> Vec<Vec<Vec<Value>>> {
         // Needs only the counts in the statistics: one field that all points have, and one that some have.
         rows("SELECT count(d), count(x) FROM k"),
         rows("SELECT count(u), count(rare) FROM k WHERE host != 'b'"),
-        // Needs only the ends of series, which may or may not have a value.
+        // Needs only the first or last row of each series, which may or may not have a value.
         rows("SELECT last(i) FROM k"),
         rows("SELECT last(rare) FROM k"),
         rows("SELECT first(i), first(rare) FROM k WHERE time > '2024-01-01T00:00:01Z'"),
@@ -135,7 +135,7 @@ fn fixed_query_results(executor: &str) -> Vec<Vec<Vec<Value>>> {
         rows("SELECT rare FROM k GROUP BY host ORDER BY time DESC LIMIT 2 OFFSET 1"),
         rows("SELECT rare, host FROM k WHERE host != 'a' ORDER BY time DESC LIMIT 4"),
         rows("SELECT i FROM k WHERE time < '2024-01-01T00:01:00Z' ORDER BY time DESC LIMIT 5"),
-        // The deviation of a single point is null, and nothing is less than null.
+        // The stddev of a single point is null, and no value compares as less than null.
         rows(
             "SELECT non_negative_difference(stddev(i)) FROM k WHERE host = 'a' AND time >= '2024-01-01T00:00:59Z' AND time < '2024-01-01T00:02:00Z' GROUP BY time(1m)",
         ),
@@ -280,7 +280,7 @@ fn filtered_scan_is_chunked_to_fit_memory_limit() {
     );
 }
 
-/// Points in memory share their buffers with those of other series, which are not the query's memory.
+/// Memtable points share buffers with other series. Those series must not count towards the query's memory.
 #[test]
 fn memory_limit_counts_only_selected_memtable_points() {
     let sandbox = Sandbox::new().with("query", "memory_max_mb", "16");
@@ -295,7 +295,7 @@ fn memory_limit_counts_only_selected_memtable_points() {
     assert_eq!(rows.len(), 100);
 }
 
-/// Once the deleted series had its rows, the times of the delete were read twice for the other one.
+/// Regression test: once the deleted series had reached its limit, the other one read the delete's time range twice.
 #[test]
 fn newest_rows_are_not_duplicated_after_delete() {
     let sandbox = Sandbox::new();

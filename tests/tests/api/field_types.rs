@@ -1,5 +1,5 @@
-//! Field types. As in InfluxDB 1.6.7, whose responses these are, a field has one type per shard group. Without points,
-//! it has none.
+//! Field types. A field has one type per shard group, and no type while it has no points. The expected responses are
+//! those of InfluxDB 1.6.7.
 
 use process_tests::{Client, Sandbox};
 use serde_json::json;
@@ -8,7 +8,7 @@ const CONFLICT: &str = "field type conflict: input field \"v\" on measurement";
 
 /// Writes a line. Returns the status, and the error if there is one.
 fn write(client: &Client, line: &str) -> (u16, String) {
-    let reply = client.try_write("d", line).expect("an answer");
+    let reply = client.try_write("d", line).expect("a response");
     let error = match reply.status {
         204 => String::new(),
         _ => reply.json()["error"]
@@ -105,8 +105,8 @@ fn field_has_one_type_per_shard_group_within_request() {
     assert_eq!(client.rows("d", "SELECT v FROM r").len(), 2);
 }
 
-/// InfluxDB 1.6 keeps field types as long as their shard. Later versions forget a measurement without series, and so
-/// does this server.
+/// InfluxDB 1.6 keeps field types until their shard is dropped. Later versions forget them once a measurement has no
+/// series, and so does this server.
 #[test]
 fn emptied_measurement_forgets_field_types() {
     let sandbox = Sandbox::new();
@@ -137,11 +137,11 @@ fn emptied_measurement_forgets_field_types() {
         assert_stored(client, "m v=\"x\" 2");
         execute(client, "DROP MEASUREMENT m");
     }
-    // Points and types of other policies stay.
+    // Points and types in other policies are unaffected.
     client.run("CREATE RETENTION POLICY two ON d DURATION INF REPLICATION 1");
     assert_stored(client, "m,host=a v=1 1");
     let reply = client.send("POST", "/write?db=d&rp=two", &[], "m,host=b v=1 1");
-    assert_eq!(reply.expect("an answer").status, 204);
+    assert_eq!(reply.expect("a response").status, 204);
     execute(client, "DELETE FROM m WHERE host = 'a'");
     assert_stored(client, "m,host=a v=\"x\" 1");
     let remaining = client.rows("d", "SELECT v FROM two.m");
@@ -226,7 +226,7 @@ fn widen_integers_stores_integers_in_float_fields() {
         assert_eq!(fields, [[json!("v"), json!("float")]]);
     }
     assert_type_conflict(client, "m v=\"x\" 1600000000000000002", "is type string");
-    // An integer field takes no floats, since they would lose their fractions.
+    // An integer field rejects floats, since they would lose their fractions.
     assert_stored(client, "i v=1i 1");
     assert_type_conflict(client, "i v=1.5 2", "is type float");
 }

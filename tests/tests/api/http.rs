@@ -153,7 +153,7 @@ fn errors_are_json_with_influxdb_text() {
     );
 }
 
-/// As in InfluxDB 1.6.7, errors that the client can fix come first and are counted alone.
+/// As in InfluxDB 1.6.7, errors that the client can fix take precedence, and only their points count as dropped.
 #[test]
 fn points_beyond_retention_do_not_hide_other_errors() {
     let sandbox = Sandbox::new();
@@ -314,7 +314,7 @@ fn response_is_chunked_on_request() {
         .collect();
     assert_eq!(sizes, [(10_000, true), (10_000, true), (5_000, false)]);
     assert_eq!(rows, 25_000);
-    // As later versions of InfluxDB; 1.6 marks a whole series of so many rows.
+    // Unchunked responses are never partial, as in later InfluxDB versions; 1.6 marks a series this long as partial.
     assert!(!client.get(&target).text().contains("partial"));
 }
 
@@ -331,7 +331,7 @@ fn query_sees_preceding_write() {
     }
 }
 
-/// While files cannot be written, memory fills up. Writers are then told to wait, and no accepted point is lost.
+/// While files cannot be written, memory fills up. Writes then get Retry-After, and no accepted point is lost.
 #[test]
 fn full_memtable_applies_backpressure_without_loss() {
     let sandbox = Sandbox::new()
@@ -375,7 +375,7 @@ fn full_memtable_applies_backpressure_without_loss() {
     assert_eq!(count(), json!(accepted * 1000));
 
     fs::remove_file(&obstacle).unwrap();
-    process_tests::wait::until("writes go on", std::time::Duration::from_secs(30), || {
+    process_tests::wait::until("writes resume", std::time::Duration::from_secs(30), || {
         let reply = client.try_write("db", &batch(accepted)).unwrap();
         (reply.status == 204).then_some(())
     });

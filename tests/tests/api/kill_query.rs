@@ -10,7 +10,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// More rows than the buffers between node and client can hold.
 const ROWS: usize = 600_000;
 
-/// The ids of the running queries that contain `part`.
+/// The ids of the running queries that contain `substring`.
 fn running_query_ids(client: &Client, part: &str) -> Vec<u64> {
     let rows = client.rows("", "SHOW QUERIES");
     let is_match =
@@ -63,12 +63,12 @@ fn query_with_stalled_client_can_be_killed() {
     );
     let second_kill = client
         .try_query("", &format!("KILL QUERY {id}"))
-        .expect("an answer");
+        .expect("a response");
     assert!(
         second_kill.text().contains("no such query id"),
         "{}",
         second_kill.text()
     );
-    // The permit of the query is free again.
+    // The query's permit has been released.
     assert_eq!(client.rows("db", "SELECT count(v) FROM m")[0][1], ROWS);
 }

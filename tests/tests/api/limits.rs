@@ -24,13 +24,13 @@ fn write_gzip(client: &Client, text: &str) -> (u16, String) {
     let body = gzip(text);
     let reply = client
         .send("POST", "/write?db=db", &headers, &body)
-        .expect("an answer");
+        .expect("a response");
     (reply.status, reply.text())
 }
 
 #[test]
 fn default_limits_accept_what_influxdb_accepts() {
-    // This test is not about the files of ten thousand measurements.
+    // Skips the final flush, which would write files for ten thousand measurements.
     let sandbox = Sandbox::new().with("server", "flush_on_shutdown", "false");
     let node = sandbox.start();
     let client = node.client();
@@ -43,7 +43,7 @@ fn default_limits_accept_what_influxdb_accepts() {
     client.write("db", &points);
     let count = client.rows("db", "SELECT count(v) FROM p");
     assert_eq!(count[0][1], json!(600_000));
-    // More than a body may have before decompression.
+    // Larger than the body size limit, which applies before decompression.
     let line = format!("t s=\"{}\" ", "x".repeat(400));
     let points: String = (0..100_000).map(|n| format!("{line}{n}\n")).collect();
     assert!(points.len() > 40_000_000);
@@ -174,7 +174,7 @@ fn slow_reader_does_not_block_other_queries() {
         let rows = client.rows("", "SHOW QUERIES");
         rows.iter().any(|row| row[1] == json!("SELECT s FROM m"))
     };
-    // The listing of the export itself needed a permit.
+    // `SHOW QUERIES` needs a permit itself, so the export must have released its own.
     wait::until("the export", Duration::from_secs(30), || {
         is_running().then_some(())
     });
@@ -204,7 +204,7 @@ fn query_exceeding_timeout_is_stopped() {
         .map(|n| format!("m v={} {n}\n", n % 97))
         .collect();
     client.write("db", &lines);
-    // A search that takes a minute.
+    // The parameter search of this forecast takes about a minute.
     let statement = "SELECT holt_winters(first(v), 10, 50) FROM m WHERE time >= 0 AND time < 200u GROUP BY time(1ns)";
     let start = Instant::now();
     let reply = client.try_query("db", statement).unwrap();

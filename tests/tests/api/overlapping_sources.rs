@@ -16,7 +16,7 @@ const FIELDS: [&str; 3] = ["v", "w", "n"];
 /// The values of each point, by host and second.
 type Points = BTreeMap<(usize, u64), [Option<u64>; 3]>;
 
-/// Some points of some hosts. Most batches are later than the previous one.
+/// Random points for some of the hosts. Each batch is mostly later than the previous one, but overlaps it.
 fn random_batch(random: &mut SplitMixRng, number: usize, points: &mut Points) -> String {
     let mut lines = String::new();
     for host in 0..HOSTS {

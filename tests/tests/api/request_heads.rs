@@ -1,4 +1,4 @@
-//! Request heads of hand-written clients, and decisions that depend on the head alone, before or instead of a body.
+//! Request heads as hand-written clients send them, and requests that are rejected before their body is read.
 
 use std::io::Write;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 fn exchange(node: &Node, bytes: &[u8]) -> RawReply {
     let mut connection = RawConnection::connect(node.address()).expect("a connection");
     connection.send(bytes).expect("a server that reads");
-    connection.read_reply().expect("an answer")
+    connection.read_reply().expect("a response")
 }
 
 fn get(target: &[u8]) -> Vec<u8> {
@@ -206,7 +206,7 @@ fn ambiguous_request_closes_connection() {
     node.stop();
 }
 
-/// A refused head does not discard earlier responses.
+/// Responses to earlier pipelined requests are still sent when a later request head is rejected.
 #[test]
 fn rejected_head_keeps_pipelined_response_order() {
     let sandbox = Sandbox::new();
@@ -318,7 +318,7 @@ fn rejected_request_gets_no_100_continue() {
         assert_eq!(reply.header("connection"), "close", "{target}");
         assert_eq!(connection.read_to_end().unwrap(), "", "{target}");
     }
-    // If nothing is wrong, the client is told to continue.
+    // A valid request gets 100 Continue.
     let mut connection = RawConnection::connect(node.address()).unwrap();
     let head = "POST /write?db=db HTTP/1.1\r\nHost: x\r\nContent-Length: 7\r\nExpect: 100-continue\r\n\r\n";
     connection.send(head.as_bytes()).unwrap();
@@ -329,7 +329,7 @@ fn rejected_request_gets_no_100_continue() {
     node.stop();
 }
 
-/// The rest of a refused body is read within limits. Meanwhile, its connection does not count as idle.
+/// The body of a rejected request is drained, subject to the body timeout rather than the idle timeout.
 #[test]
 fn stalled_body_of_rejected_request_closes_connection() {
     let sandbox = Sandbox::new().with("server", "body_timeout_secs", "1");

@@ -84,7 +84,7 @@ fn aggregates_keep_types_skip_unsuitable_fields_and_fit_targets() {
         "d",
         "m1 value=1.5 1\nm2 value=\"open\",other=4 1\nm3 value=3i 1\nm4 value=4i 1",
     );
-    // As an earlier version has stored the result for `m4`.
+    // Simulates a result for `m4` that an earlier version stored as a float.
     client.write("copy", "m4 last=0 0");
     for select in ["last(value)", "mean(value), sum(other)"] {
         let written = client.rows(

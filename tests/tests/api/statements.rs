@@ -20,7 +20,7 @@ fn start_with_data(sandbox: &Sandbox) -> Node {
     node
 }
 
-/// This applies to every scan by ClickHouse: the query starts as a short one, is abandoned and restarted.
+/// Every ClickHouse scan takes this path: it starts as a short query, is abandoned, and restarts as a long one.
 #[test]
 fn restarted_long_query_counts_as_one_statement() {
     let node = start_with_data(&Sandbox::new().with("query", "executor", "\"clickhouse\""));

@@ -133,7 +133,7 @@ fn precision_and_policy_come_from_config() {
     assert_eq!(result, [json!([1_700_000_000_000_000_000_i64, 1])]);
 }
 
-/// Datagrams that arrived before the stop are stored.
+/// Datagrams that arrived before shutdown are stored.
 #[test]
 fn shutdown_stores_received_datagrams() {
     let sandbox = udp_sandbox().with("udp", "batch_timeout", "\"1h\"");

@@ -1,5 +1,5 @@
-//! Authentication in a cluster with fresh, wiped, restored or expelled nodes. If the cluster has an admin, none of
-//! these nodes may let a stranger become the first one.
+//! Authentication in a cluster with fresh, wiped, restored or removed nodes. If the cluster has an admin, none of these
+//! nodes may let an unauthenticated client create a first admin.
 
 use process_tests::client::encode;
 use process_tests::cluster::{RECOVERY_TIMEOUT, STATE_DIRS, wipe};
@@ -32,8 +32,8 @@ fn run_as(client: &Client, user: &str, statement: &str) -> Reply {
     send(client, ("POST", &target, ""), user)
 }
 
-/// Tries every route and tries to create an admin, both without credentials and with those of an unknown user. Returns
-/// the status, which must be the same for all.
+/// Requests every route and tries to create an admin, both without credentials and as an unknown user. Each status must
+/// be 401 or 503. Returns the highest one.
 fn unauthenticated_status(client: &Client, state: &str) -> u16 {
     let create = format!("/query?q={}", encode(CREATE_ROGUE_ADMIN));
     let create = ("POST", create.as_str(), "");
@@ -89,7 +89,7 @@ fn cluster_with_users() -> Cluster {
     );
     cluster.nodes[1].start();
     cluster.nodes[2].start();
-    wait::until("the first administrator is made", RECOVERY_TIMEOUT, || {
+    wait::until("the first admin is created", RECOVERY_TIMEOUT, || {
         let create = "CREATE USER root WITH PASSWORD 'pw' WITH ALL PRIVILEGES";
         (run_as(cluster.client(1), "", create).status == 200).then_some(())
     });
@@ -100,7 +100,7 @@ fn cluster_with_users() -> Cluster {
     ] {
         assert_eq!(run_as(cluster.client(1), ADMIN, statement).status, 200);
     }
-    wait::until("all nodes know them", RECOVERY_TIMEOUT, || {
+    wait::until("all nodes have the users", RECOVERY_TIMEOUT, || {
         let grants = |index| run_as(cluster.client(index), ADMIN, "SHOW GRANTS FOR writer").text();
         (0..3)
             .all(|index| grants(index).contains("WRITE"))
@@ -134,7 +134,7 @@ fn wiped_node_rejects_new_first_admin() {
         RECOVERY_TIMEOUT,
         || (unauthenticated_status(cluster.client(2), "joining") == 401).then_some(()),
     );
-    wait::until("its administrator may come in", RECOVERY_TIMEOUT, || {
+    wait::until("the admin can authenticate", RECOVERY_TIMEOUT, || {
         let response = run_as(cluster.client(2), ADMIN, "SHOW USERS");
         (response.status == 200).then_some(())
     });
@@ -150,7 +150,7 @@ fn wiped_node_rejects_new_first_admin() {
 fn removed_or_restored_node_rejects_new_first_admin() {
     let mut cluster = cluster_with_users();
     let directory = tempfile::tempdir().unwrap();
-    // A standalone node that never had a user, and its copy.
+    // Backs up a standalone node that never had a user.
     let standalone = process_tests::Sandbox::new();
     let node = standalone.start();
     node.client().run("CREATE DATABASE d");
@@ -164,11 +164,11 @@ fn removed_or_restored_node_rejects_new_first_admin() {
         "/cluster/membership/remove-node",
         removal_body.as_str(),
     );
-    wait::until("the node is put out", RECOVERY_TIMEOUT, || {
+    wait::until("the node is removed", RECOVERY_TIMEOUT, || {
         let response = send(cluster.client(0), remove, ADMIN);
         (response.status == 200).then_some(())
     });
-    assert_eq!(unauthenticated_status(cluster.client(2), "put out"), 401);
+    assert_eq!(unauthenticated_status(cluster.client(2), "removed"), 401);
     check_privileges(cluster.client(0), "member");
 
     cluster.nodes[1].kill();

@@ -113,7 +113,7 @@ const ROUTE_CASES: &[RouteCase] = &[
 const DELETE: &str =
     r#"{"start":"1970-01-01T00:00:00Z","stop":"1970-01-01T00:00:01Z","predicate":""}"#;
 
-/// Statements on the database `db`, and which of nobody, reader, writer, both and admin may execute them.
+/// Statements on the database `db`, and the initials of the users who may execute them.
 const STATEMENTS: &[(&str, &str)] = &[
     ("SHOW DATABASES", "nrwba"),
     ("SELECT v FROM m", "rba"),
@@ -183,7 +183,7 @@ fn token_for(user: &str) -> String {
 /// A response, independent of the transport.
 struct AuthResponse {
     status: u16,
-    /// The response asks for credentials.
+    /// Whether the response has a `WWW-Authenticate` header.
     challenge: bool,
     body: String,
 }
@@ -378,7 +378,7 @@ fn check_statements(transport: &dyn Transport, round: &str) {
     for (text, allowed_users) in STATEMENTS {
         for (user, _) in USERS {
             let letter = &user[..1];
-            // This statement would change the data of later tests, so it runs last and is left out here.
+            // As admin, this statement would drop a database that later checks need.
             if user == "admin" && text.contains("DROP DATABASE") {
                 continue;
             }
@@ -455,7 +455,7 @@ fn listings_are_filtered_by_privileges() {
     let headers: Vec<(&str, &str)> = headers.iter().map(|(k, v)| (*k, v.as_str())).collect();
     let buckets = client
         .send("GET", "/api/v2/buckets", &headers, ())
-        .expect("an answer");
+        .expect("a response");
     let buckets = buckets.text();
     assert!(
         buckets.contains("db/autogen") && !buckets.contains("other"),
@@ -488,12 +488,12 @@ fn continuous_query_runs_with_owner_privileges() {
             let headers: Vec<(&str, &str)> =
                 headers.iter().map(|(k, v)| (*k, v.as_str())).collect();
             let written = client.send("POST", "/write?db=db", &headers, "m v=1");
-            assert_eq!(written.expect("an answer").status, 204);
+            assert_eq!(written.expect("a response").status, 204);
             let measurements = run_as(client, &token_for("both"), "db", "SHOW MEASUREMENTS").text();
             measurements.contains("allowed").then_some(())
         },
     );
-    wait::until("the log names the other", Duration::from_secs(30), || {
+    wait::until("the failure is logged", Duration::from_secs(30), || {
         let log = sandbox.log();
         let failure = log
             .lines()
@@ -515,7 +515,7 @@ fn forged_replication_header_is_rejected() {
         let reply = node
             .client()
             .send("POST", "/write?db=db", headers, "m v=1 1");
-        reply.expect("an answer").status
+        reply.expect("a response").status
     };
     let authorized = ("Authorization", writer.as_str());
     let secret = |text| ("X-Hyperbytedb-Cluster-Secret", text);
@@ -529,13 +529,13 @@ fn forged_replication_header_is_rejected() {
         write(&[authorized, replicated_header, secret("between us")]),
         204
     );
-    // Without a secret and authentication, everybody counts as a peer.
+    // With neither a secret nor authentication, any client is accepted as a peer.
     let unsecured = Sandbox::new();
     let node = unsecured.start();
     let _created = node.client().query("", "CREATE DATABASE db");
     let reply = node
         .client()
         .send("POST", "/write?db=db", &[replicated_header], "m v=1 1");
-    assert_eq!(reply.expect("an answer").status, 204);
+    assert_eq!(reply.expect("a response").status, 204);
     assert_eq!(node.client().rows("db", "SELECT v FROM m").len(), 1);
 }

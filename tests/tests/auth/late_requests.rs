@@ -47,7 +47,7 @@ fn sandbox() -> Sandbox {
     Sandbox::new().with("auth", "enabled", "true")
 }
 
-/// A request whose head the node has admitted, and whose body is held back.
+/// A request whose headers the node has accepted, and whose body is held back.
 struct PendingRequest {
     stream: TcpStream,
     body: String,
@@ -124,7 +124,7 @@ fn late_request_cannot_create_second_first_admin() {
     assert!(
         pending
             .finish()
-            .contains("an admin user was created meanwhile")
+            .contains("an admin user was created after this request")
     );
     assert!(!run(&node, "SHOW USERS").contains("stranger"));
 }
@@ -134,7 +134,7 @@ fn queued_statement_cannot_access_swapped_database() {
     let sandbox = sandbox();
     let node = start(&sandbox);
     run(&node, "CREATE DATABASE large; GRANT READ ON large TO guest");
-    // More than the buffers of a connection hold, so that the second statement waits for the client.
+    // The result exceeds the socket buffers, so that the second statement waits for the client.
     let text = "x".repeat(20_000);
     for part in 0..4 {
         let lines = (part * 750..(part + 1) * 750).map(|time| format!("a v=\"{text}\" {time}\n"));

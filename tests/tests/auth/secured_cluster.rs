@@ -61,7 +61,7 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
         }
     };
     // The first admin can be created through any node.
-    wait::until("the first user is made", RECOVERY_TIMEOUT, || {
+    wait::until("the first user is created", RECOVERY_TIMEOUT, || {
         let create = "CREATE USER root WITH PASSWORD 'pw' WITH ALL PRIVILEGES";
         request(2, "", "/query", create)
             .ends_with(" 200")
@@ -71,7 +71,7 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
     assert!(request(1, "root:pw", "/query", "CREATE USER u WITH PASSWORD 'u'").ends_with(" 200"));
     assert!(request(0, "root:pw", "/query", "GRANT WRITE ON d TO u").ends_with(" 200"));
     for index in 0..3 {
-        wait::until("the right holds everywhere", RECOVERY_TIMEOUT, || {
+        wait::until("the grant reaches every node", RECOVERY_TIMEOUT, || {
             let written = request(
                 index,
                 "u:u",
@@ -120,7 +120,7 @@ fn openssl(arguments: &[&str], directory: &Path) {
     );
 }
 
-/// A certificate for 127.0.0.1 and its key, preceded by the certificate of the CA that signed it.
+/// Returns the paths of a CA certificate, a certificate for 127.0.0.1 signed by it, and that certificate's key.
 fn generate_certificates(directory: &Path) -> [PathBuf; 3] {
     let new_key = ["-newkey", "rsa:2048", "-nodes"];
     let authority = [
@@ -148,7 +148,7 @@ fn generate_certificates(directory: &Path) -> [PathBuf; 3] {
     ["ca.pem", "cert.pem", "key.pem"].map(|name| directory.join(name))
 }
 
-/// Without a secret, a certificate of the CA identifies a node.
+/// Without a secret, a certificate signed by the CA identifies a node.
 #[test]
 fn nodes_authenticate_each_other_by_certificate() {
     let directory = tempfile::tempdir().unwrap();
@@ -186,7 +186,7 @@ fn nodes_authenticate_each_other_by_certificate() {
             });
         }
     };
-    wait::until("the database is made", RECOVERY_TIMEOUT, || {
+    wait::until("the database is created", RECOVERY_TIMEOUT, || {
         let response = request(2, "/query", &["--data-urlencode", "q=CREATE DATABASE d"]);
         response.ends_with(" 200").then_some(())
     });

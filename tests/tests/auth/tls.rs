@@ -226,7 +226,7 @@ fn certificate_reload_fails_no_request() {
         // A key that does not match the certificate changes nothing.
         let offset = sandbox.log().len();
         fs::copy(&first.key, &live.key).unwrap();
-        wait::until("told of the bad pair", RELOAD_TIMEOUT, || {
+        wait::until("the mismatch is logged", RELOAD_TIMEOUT, || {
             let log = sandbox.log();
             log[offset..]
                 .contains("does not match the certificate")
@@ -288,7 +288,7 @@ fn metrics_report_certificate_expiry() {
         start_with_certificate(&root.issue(directory.path(), "server", FASTEST_KEY_KIND));
     let url = format!("{}/metrics", node.url());
     let name = "\nhyperbytedb_tls_certificate_expires_timestamp_seconds ";
-    let expiry = wait::until("the end of the certificate", RELOAD_TIMEOUT, || {
+    let expiry = wait::until("the certificate expiry is reported", RELOAD_TIMEOUT, || {
         let text = curl(&root, &[&url]);
         let (_, value) = text.split_once(name)?;
         let expiry: f64 = value.lines().next()?.parse().ok()?;

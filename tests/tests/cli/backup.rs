@@ -1,4 +1,4 @@
-//! Copies of a node as files, and its points as line protocol.
+//! Backup and restore, and export and import of line protocol.
 
 use std::fs;
 use std::path::Path;
@@ -169,7 +169,7 @@ fn export_is_importable_by_both_clis() {
     // Importing the same points again is harmless.
     run_ok(&sandbox, &import);
     assert_eq!(query_results(node.client()), expected);
-    // The other client splits lines within strings.
+    // The `influx` CLI cannot import strings that contain newlines.
     let _deleted = node.client().query("d", "DROP MEASUREMENT \"odd name\"");
     let expected = node.client().query("d", QUERIES[0]);
     run_ok(&sandbox, &export);
@@ -283,7 +283,7 @@ fn single_database_restores_into_running_node() {
     node.client().run("DROP DATABASE d");
     run_ok(&sandbox, &restore);
     assert_eq!(query_results(node.client()), expected);
-    // Nothing remains next to the backup.
+    // The restore leaves no temporary files in the backup directory.
     let entry_count = fs::read_dir(&destination).unwrap().count();
     assert_eq!(entry_count, 2, "files and manifests");
 }

@@ -186,7 +186,7 @@ fn help_and_errors_hide_url_passwords() {
         for (variable, arguments) in runs {
             let mut command = sandbox.command(arguments);
             if arguments[0] == "config" {
-                // Without a bucket's name, the check ends with the errors of the configuration.
+                // Without a bucket name, the check stops after reporting the configuration errors.
                 command.env("HYPERBYTEDB__STORAGE__BACKEND", "s3");
             }
             let output = command.env(variable, &url).output().expect("it runs");
@@ -234,7 +234,7 @@ fn exit_codes_match_documentation() {
     );
 }
 
-/// On a terminal with limited width, and into a pipe.
+/// Checks the output on a narrow terminal, on a wide one and in a pipe.
 #[test]
 fn tables_fit_terminal_width() {
     if let Err(reason) = tools::program("script", "bsdutils") {

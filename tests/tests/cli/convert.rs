@@ -1,4 +1,4 @@
-//! Converts configurations of InfluxDB.
+//! Conversion of InfluxDB configuration files.
 
 use std::fs;
 use std::process::Command;

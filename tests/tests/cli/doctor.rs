@@ -1,4 +1,4 @@
-//! `hyperbytedb doctor` between a real InfluxDB and a node that has its points.
+//! `hyperbytedb doctor` compares a real InfluxDB with a node that has the same points.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -10,7 +10,7 @@ use process_tests::client::encode;
 use process_tests::{Client, InfluxDb, Node, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
-/// Points of the last hours, all older than the end of doctor's queries.
+/// Writes a few hours of recent points, all before the end of the time range that doctor queries.
 fn populate(server: &Client, now: u64) {
     server.run("CREATE DATABASE telegraf; CREATE DATABASE home WITH DURATION 30d NAME month");
     let lines: String = (10..600)
@@ -56,7 +56,7 @@ fn doctor(
     )
 }
 
-/// How many writes an InfluxDB has had.
+/// The number of write requests that an InfluxDB has received.
 fn write_count(old: &Client) -> u64 {
     let counters = old.get("/debug/vars").json();
     let counters = counters.as_object().expect("counters").values();
@@ -103,12 +103,12 @@ fn doctor_reports_whether_switching_is_safe() {
     assert!(status == Some(1) && text.contains("with --to"), "{text}");
     let (status, text) = doctor(&sandbox, "http://127.0.0.1:1", &node, &[]);
     assert!(
-        status == Some(4) && text.contains("http://127.0.0.1:1/ does not answer"),
+        status == Some(4) && text.contains("http://127.0.0.1:1/ does not respond"),
         "{text}"
     );
 }
 
-/// Doctor replays a table of requests for each client, for users as well as for this test.
+/// Doctor replays the typical requests of each client. Users run the same checks as this test.
 #[test]
 fn client_checks_pass_without_influxdb() {
     let sandbox = Sandbox::new();
@@ -371,11 +371,11 @@ fn denied_access_error_names_server_and_option() {
     pair.assert_doctor(
         &arguments,
         3,
-        &["the new server denied access; name an administrator with --user"],
+        &["the new server denied access; specify an admin user with --user"],
     );
 }
 
-/// Serves documents in the forms of Grafana's API to requests with the token `t`. Grafana itself is not packaged.
+/// Mocks Grafana's API, because Grafana itself is not packaged. Requests must carry the token `t`.
 fn serve_grafana(routes: Vec<(&'static str, u16, Value)>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));

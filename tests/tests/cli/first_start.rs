@@ -4,7 +4,7 @@ use std::fs;
 
 use process_tests::{Sandbox, tools};
 
-/// A node with these environment variables.
+/// A sandbox with these environment variables.
 fn with_variables(variables: &[&str]) -> Sandbox {
     let mut sandbox = Sandbox::new();
     let words = ["env"].iter().chain(variables);
@@ -31,7 +31,7 @@ fn influxdb_image_variables_create_database_and_users_once() {
     assert_eq!(status("/write?db=d&u=root&p=secret"), 204);
     let log = sandbox.log();
     let after_label = log.split_once("INFLUXDB_WRITE_USER_PASSWORD:");
-    let after_label = after_label.expect("the password is told").1;
+    let after_label = after_label.expect("the password is logged").1;
     let password: String = after_label
         .chars()
         .take_while(char::is_ascii_hexdigit)
@@ -55,7 +55,7 @@ fn influxdb_image_variables_create_database_and_users_once() {
     );
 }
 
-/// A node with an `influxdb.conf` and these variables.
+/// A sandbox with an `influxdb.conf` and these variables.
 fn with_file(text: &str, variables: &[&str]) -> Sandbox {
     let sandbox = with_variables(&[&["INFLUXDB_CONFIG_PATH=influxdb.conf"], variables].concat());
     fs::write(sandbox.path().join("influxdb.conf"), text).expect("a file");
@@ -131,7 +131,7 @@ fn unsupported_restrictions_fail_startup() {
     }
 }
 
-/// Our image listens on all addresses, and names the file that InfluxDB's image reads.
+/// Our image listens on all addresses and reads the same configuration file as InfluxDB's image.
 #[test]
 fn image_does_not_widen_influxdb_bind_address() {
     let dockerfile =

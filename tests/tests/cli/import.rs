@@ -1,4 +1,4 @@
-//! Imports files as users have them: exports, line protocol and CSV, as saved by programs, Windows and spreadsheets.
+//! Imports of exports, line protocol and CSV, as saved by other programs, Windows tools and spreadsheets.
 
 use std::fs;
 use std::process::{Command, Output, Stdio};
@@ -74,7 +74,7 @@ fn utf_16(text: &str) -> Vec<u8> {
     with_bom.encode_utf16().flat_map(u16::to_le_bytes).collect()
 }
 
-/// Lines whose points are written a second time in the second half.
+/// Line protocol whose second half overwrites the points of the first half.
 fn lines_with_overwrites(points: u64) -> String {
     let half =
         |value: u64| (0..points).map(move |n| format!("x,n={} v={} {n}\n", n % 7, value + n % 3));

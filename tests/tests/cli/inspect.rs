@@ -33,7 +33,7 @@ fn inspect_json(sandbox: &Sandbox, subcommand: &str) -> Value {
     serde_json::from_str(&text).unwrap_or_else(|error| panic!("{subcommand}: {error}: {text}"))
 }
 
-/// Three days of ten hosts in twelve files, created by four restarts that flush memory.
+/// Starts a node with three days of data for ten hosts. Four restarts flush it into twelve files.
 fn start_with_data(sandbox: &Sandbox) -> Node {
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE db");
@@ -87,7 +87,7 @@ fn manual_compaction_is_visible_to_inspect() {
     assert_eq!(
         compaction_debt(client),
         9,
-        "it has no points of those times"
+        "no points are in that time range"
     );
     let arguments = ["compact", "--db", "db", "--wait", "--url", node.url()];
     let (status, text) = run(&sandbox, &arguments);
@@ -112,11 +112,11 @@ fn manual_compaction_is_visible_to_inspect() {
     assert_eq!(
         client.rows("db", "SELECT v FROM n").len(),
         1,
-        "the node goes on"
+        "the node still serves queries"
     );
 }
 
-/// Simulates an operator who imports history without any order, compacts it and deletes a host.
+/// Simulates an operator who imports history in random order, compacts it and deletes a host.
 #[test]
 fn compaction_yields_daily_files_and_purges_deleted_host() {
     let sandbox =
@@ -179,7 +179,7 @@ fn compaction_yields_daily_files_and_purges_deleted_host() {
 
 #[test]
 fn inspect_verify_names_corrupt_file() {
-    // A compacted file would stay on disk for a moment, and nobody would miss it.
+    // A file replaced by compaction stays on disk for a moment, but verify no longer checks it.
     let sandbox = Sandbox::new().with("compaction", "enabled", "false");
     let node = start_with_data(&sandbox);
     node.stop();

@@ -8,11 +8,11 @@ use process_tests::{Client, InfluxDb, Node, Sandbox, wait};
 use serde_json::Value;
 
 const DAY: i64 = 86_400_000_000_000;
-/// In the past, so that no policy removes it, and before the time that most clocks know.
+/// A start time in the past, so that it is earlier than the clock of any test machine.
 const START: i64 = 1_499_990_400_000_000_000;
 
-/// The points for an InfluxDB: all types, names with every escape, overwritten and deleted points, and a field whose type
-/// changes between shards.
+/// Fills an InfluxDB with all field types, names that need every kind of escape, overwritten and deleted points, and
+/// a field whose type changes between shards.
 fn populate(old: &Client) {
     old.run("CREATE DATABASE home WITH DURATION INF SHARD DURATION 1d NAME \"for ever\"");
     old.run("CREATE RETENTION POLICY years ON home DURATION 5200w REPLICATION 1");
@@ -64,7 +64,7 @@ fn populate(old: &Client) {
     old.write("it's; \"odd\"", "m v=1 1\n");
 }
 
-/// Statements that show points.
+/// Statements that read the points.
 const POINTS: [&str; 8] = [
     "SELECT * FROM home.\"for ever\".m GROUP BY *",
     "SELECT * FROM home.\"for ever\".\"odd na,me\" GROUP BY *",
@@ -75,7 +75,7 @@ const POINTS: [&str; 8] = [
     "SHOW SERIES ON home",
     "SHOW FIELD KEYS ON home",
 ];
-/// Statements that show users.
+/// Statements that list users and grants.
 const USERS: [&str; 2] = ["SHOW GRANTS FOR reader", "SHOW USERS"];
 
 fn query_all(server: &Client, statements: &[&str]) -> Vec<Value> {
@@ -120,7 +120,7 @@ impl From<Output> for CommandOutput {
     }
 }
 
-/// A node, and the commands that fill it.
+/// The node that a migration writes to.
 struct TargetNode {
     sandbox: Sandbox,
     node: Node,
@@ -189,7 +189,7 @@ fn migrates_from_files_backups_and_running_server() {
         let status = if source == legacy { 3 } else { 0 };
         assert_eq!(output.status, Some(status), "{}", output.text);
         assert!(output.text.contains("equal"), "{source:?}: {}", output.text);
-        // The older form has the points of a single database.
+        // A legacy backup contains only one database.
         let count = if source == legacy { 5 } else { POINTS.len() };
         let actual = query_all(target.node.client(), &POINTS[..count]);
         assert_equal(&POINTS, &points, &actual);
@@ -233,7 +233,7 @@ fn passwords_survive_and_continuous_queries_wait_for_finish() {
         let url_path = format!("/query?db=home&q=SHOW+MEASUREMENTS{parameters}");
         node.client().get(&url_path).status
     };
-    // The second login finds another hash than the first.
+    // The first login replaces the migrated hash, so the second one checks the new hash.
     for _ in 0..2 {
         assert_eq!(login("reader", "see me"), 200);
         assert_eq!(login("boss", "it's me"), 200);
@@ -274,7 +274,7 @@ fn interrupted_run_resumes() {
             .spawn()
             .expect("it runs");
         let _status = wait::within(Duration::from_millis(delay_ms), || child.try_wait().ok()?);
-        // It may have ended before.
+        // It may have exited already.
         let _ignored = child.kill();
         child.wait().expect("it ends");
     }
@@ -304,7 +304,7 @@ fn run_that_would_undo_newer_data_is_rejected() {
         assert_eq!(output.status, Some(status), "{}", output.text);
         assert!(output.text.contains(text), "{}", output.text);
     };
-    // A delete from before the migration does not hide its points.
+    // A delete from before the migration does not hide migrated points.
     client.run("CREATE DATABASE d");
     client.write("d", "m v=0 1");
     let _dropped = client.query("d", "DROP MEASUREMENT m");

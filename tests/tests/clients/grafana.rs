@@ -64,7 +64,7 @@ fn query_editor_lists_policies() {
     );
 }
 
-/// The streaming parser depends on the order of the document.
+/// Grafana's streaming parser depends on the order of the JSON members.
 #[test]
 fn panel_response_orders_columns_before_values() {
     let sandbox = Sandbox::new();
@@ -93,11 +93,11 @@ fn panel_response_orders_columns_before_values() {
         form.as_str(),
     );
     assert_eq!(chunked.body, response.body);
-    // The browser access of old versions sends credentials as parameters, and several statements.
+    // In browser access mode, old versions send credentials as parameters and several statements at once.
     let both = format!("{PANEL};{PANEL}");
     let reply = get(client, "u=root&p=root&db=graf&epoch=ms", &both);
     assert_eq!(results(&reply).len(), 2);
-    // Alerts of old versions request times in seconds.
+    // In old versions, alerts request times in seconds.
     let reply = get(client, "db=graf&epoch=s", "SELECT last(\"usage\") FROM cpu");
     assert_eq!(rows(&reply), [json!([1_700_000_040, 2])]);
 }

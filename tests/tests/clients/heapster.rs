@@ -5,8 +5,8 @@ use serde_json::json;
 
 use crate::replay::{assert_empty_result, assert_error, assert_written, send};
 
-/// It writes to the policy `default`, which InfluxDB has not created on its own since 1.0. With both servers, users
-/// must create it first.
+/// The sink writes to the policy `default`, which InfluxDB has not created automatically since 1.0. On either server,
+/// users must create it first.
 #[test]
 fn sink_writes_once_default_policy_exists() {
     let sandbox = Sandbox::new();

@@ -7,7 +7,7 @@ use process_tests::{Sandbox, tools};
 use crate::replay::{assert_written, send};
 use crate::script;
 
-/// It tests its connection with an empty write, and then writes one measurement per unit.
+/// The integration tests its connection with an empty write, and then writes one measurement per unit.
 #[test]
 fn integration_connects_writes_and_reads() {
     let python = match tools::python(&["influxdb==5.3.2"]) {
@@ -30,7 +30,7 @@ fn integration_connects_writes_and_reads() {
     assert_eq!(rows[0][1], serde_json::json!(2));
 }
 
-/// In the mode for version 2, an empty body tests the connection.
+/// In v2 mode, the integration tests the connection with an empty write.
 #[test]
 fn v2_mode_connection_test_succeeds() {
     let sandbox = Sandbox::new();

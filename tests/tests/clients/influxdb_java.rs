@@ -61,7 +61,7 @@ fn library_pings_writes_and_queries() {
     assert_eq!(results(&drop).len(), 1);
 }
 
-/// The library decides by words in the message whether to repeat a batch.
+/// The library matches on the error message to decide whether to retry a batch.
 #[test]
 fn error_texts_match_library_retry_rules() {
     let sandbox = Sandbox::new();

@@ -1,4 +1,4 @@
-//! ioBroker: its InfluxDB adapter in the mode for 1.x.
+//! ioBroker: its InfluxDB adapter in 1.x mode.
 
 use process_tests::client::encode;
 use process_tests::{Client, Sandbox};

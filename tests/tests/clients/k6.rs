@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::replay::{FORM, assert_empty_result, assert_written, send};
 
-/// It chooses the API by the version in `/health`, where the prefix `1.` selects ours.
+/// k6 chooses the API by the version in `/health`; the prefix `1.` selects the v1 API.
 #[test]
 fn output_detects_v1_creates_database_and_writes() {
     let sandbox = Sandbox::new();

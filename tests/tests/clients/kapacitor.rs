@@ -43,7 +43,7 @@ fn subscription_is_created_listed_and_dropped() {
         results(&query(client, &create)),
         [json!({"statement_id": 0})]
     );
-    // It expects a list of destinations and refuses a string.
+    // Kapacitor expects a list of destinations and refuses a string.
     let reply = query(client, "SHOW SUBSCRIPTIONS");
     let series: Value = results(&reply)[0]["series"].clone();
     assert_eq!(

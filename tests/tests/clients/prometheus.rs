@@ -59,7 +59,7 @@ fn remote_write_and_read_round_trip() {
     // These points exist only in this server, so Prometheus must use remote read.
     let prometheus = Client::new(&format!("http://{address}"));
     let target = format!("/api/v1/query?query={}", encode("older{job=~\"else.*\"}"));
-    let value = wait::until("an answer of Prometheus", TIMEOUT, || {
+    let value = wait::until("a response from Prometheus", TIMEOUT, || {
         let reply = prometheus.send("GET", &target, &[], ()).ok()?;
         let sample = reply.json()["data"]["result"][0]["value"][1].clone();
         sample.is_string().then_some(sample)

@@ -43,7 +43,7 @@ fn metric_server_writes_over_udp() {
         .with("udp", "batch_timeout", "\"20ms\"");
     let node = sandbox.start();
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    // It splits its data into datagrams of whole lines.
+    // Proxmox splits its data into datagrams of whole lines.
     for line in LINES.split_inclusive('\n') {
         socket
             .send_to(line.as_bytes(), sandbox.udp_address())

@@ -7,8 +7,8 @@ use ureq::AsSendBody;
 /// The content type of a form.
 pub const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
 
-/// Sends a request and checks the headers that every response needs: the version that clients test, the build, and the
-/// same request id twice.
+/// Sends a request and checks the headers that every response needs: the version that clients check, the build, and
+/// the request id in both of its headers.
 pub fn send(
     client: &Client,
     method: &str,

@@ -56,8 +56,7 @@ fn output_creates_database_and_writes() {
     );
 }
 
-/// By the error message, the plugin decides whether to create the database, to drop the batch, or to repeat it for
-/// ever.
+/// The plugin uses the error message to decide whether to create the database, drop the batch, or retry it forever.
 #[test]
 fn errors_match_output_plugin_expectations() {
     let sandbox = Sandbox::new();
@@ -121,7 +120,7 @@ fn v2_output_writes() {
     assert_error(&missing, 404, "database not found: \"nowhere\"");
 }
 
-/// The input plugin expects an object of objects. All but five names must belong to a point.
+/// The input plugin expects an object of objects. Apart from five special keys, each entry must describe a point.
 #[test]
 fn input_plugin_can_parse_debug_vars() {
     let sandbox = Sandbox::new();

@@ -1,4 +1,4 @@
-//! vmctl, which migrates data from InfluxDB to VictoriaMetrics. Users can leave, too.
+//! vmctl, which migrates data from InfluxDB to VictoriaMetrics. Users must be able to migrate away too.
 
 use std::process::Command;
 use std::time::Duration;
@@ -44,7 +44,7 @@ fn vmctl_migrates_all_points() {
         let health = victoria.send("GET", "/health", &[], ()).ok()?;
         (health.status == 200).then_some(())
     });
-    // It draws a progress bar and exits if there is no terminal.
+    // vmctl draws a progress bar and exits if there is no terminal.
     let command = format!(
         "{} influx -s --influx-database leaving --influx-addr {} --vm-addr http://{address}",
         vmctl.display(),

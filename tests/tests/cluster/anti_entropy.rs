@@ -34,7 +34,7 @@ fn truncate_wals(cluster: &Cluster) {
     let nodes = &cluster.nodes[..2];
     let last = |node: &ClusterNode| wal_info(node)?["last"].as_u64();
     let before: Vec<u64> = nodes.iter().filter_map(last).collect();
-    assert_eq!(before.len(), 2, "what was written is in the logs");
+    assert_eq!(before.len(), 2, "the writes are in the WALs");
     cluster.create_database("noise");
     let mut random = SplitMixRng::new(1);
     for batch in 0..8 {
@@ -47,7 +47,7 @@ fn truncate_wals(cluster: &Cluster) {
         let lines: Vec<String> = (0..8_000).map(line).collect();
         cluster.client(0).write("noise", &lines.join("\n"));
     }
-    wait::until("the logs are truncated", RECOVERY_TIMEOUT, || {
+    wait::until("the WALs are truncated", RECOVERY_TIMEOUT, || {
         let is_truncated = |(node, before): (&ClusterNode, &u64)| {
             let first = wal_info(node).map(|wal| wal["first"].as_u64());
             first.is_some_and(|first| first.is_none_or(|first| first > *before))
@@ -110,14 +110,14 @@ fn gap_without_hints_is_repaired_from_files() {
     for time in 2..=100 {
         cluster.client(0).write("d", &format!("m v={time} {time}"));
     }
-    // Entries that are no longer kept for a peer become a gap once it has waited for long enough.
+    // Entries that are no longer retained for a peer become a gap after a timeout.
     std::thread::sleep(Duration::from_secs(4));
     cluster.nodes[1].start();
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(100));
     cluster.wait_in_sync(1);
 }
 
-/// All data was written to the node that loses its disk. Its WAL, which the other nodes had followed, is gone, and
+/// All data was written to the node that loses its disk. Its WAL, which the other nodes replicated, is gone, and
 /// their own WALs were always empty.
 #[test]
 fn wiped_node_never_returns_partial_results() {
@@ -139,7 +139,7 @@ fn wiped_node_never_returns_partial_results() {
         if wipe_replicator {
             wiped.start_replicator();
         }
-        let response = wait::until("it answers", RECOVERY_TIMEOUT, || {
+        let response = wait::until("the node serves queries", RECOVERY_TIMEOUT, || {
             let reply = wiped.client().try_query("d", query).ok()?;
             let response = reply.json();
             // Before the node has the schema, the database does not exist there.
@@ -189,7 +189,7 @@ fn node_restored_from_snapshot_converges_with_peers() {
     }
 }
 
-/// No writes follow that would reveal the missing data to the others.
+/// No later write reveals the missing data to the other nodes.
 #[test]
 fn node_that_lost_only_wal_recovers_from_peer() {
     let mut cluster = Cluster::new(2);
@@ -277,8 +277,8 @@ fn tombstones_are_purged_without_resurrecting_points() {
             .find(|line| line.starts_with("hyperbytedb_tombstones "));
         line.and_then(|line| line.rsplit(' ').next()?.parse::<f64>().ok()) == Some(0.0)
     };
-    // Tombstones are purged once in 60 rounds.
-    wait::until("no delete is kept", RECOVERY_TIMEOUT * 3, || {
+    // Tombstones are purged once every 60 rounds.
+    wait::until("all tombstones are purged", RECOVERY_TIMEOUT * 3, || {
         cluster.client(0).write("d", "n v=1");
         std::thread::sleep(Duration::from_millis(200));
         (0..3).all(|index| purged(&cluster, index)).then_some(())

@@ -13,7 +13,7 @@ fn cluster() -> (Cluster, FakeClock) {
     (cluster, clock)
 }
 
-/// By how many milliseconds the third node's clock is ahead, as seen by the others.
+/// How far the third node's clock is ahead in milliseconds, as seen by the first node.
 fn ahead_ms(cluster: &Cluster) -> Option<i64> {
     let page = cluster.client(0).get("/cluster/metrics").json();
     let peers = page["peers"].as_array()?.iter();
@@ -58,7 +58,7 @@ fn later_write_wins_after_clock_jump() {
     }
     cluster.change_schema(2, "d", "DELETE FROM g");
     for index in 0..3 {
-        wait::until("the delete holds", RECOVERY_TIMEOUT, || {
+        wait::until("the delete is applied", RECOVERY_TIMEOUT, || {
             value(&cluster, index).is_none().then_some(())
         });
     }

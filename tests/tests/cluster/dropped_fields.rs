@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 const DROP: &str = "ALTER MEASUREMENT m DROP FIELD f";
 
-/// Executes a statement without results.
+/// Executes a statement that returns no rows.
 fn execute(client: &Client, statement: &str) {
     let response = client.query("d", statement);
     let expected = json!({"results": [{"statement_id": 0}]});
@@ -108,7 +108,7 @@ fn disconnected_node_does_not_resurrect_dropped_field() {
     };
     cluster.wait_converged("d", "SELECT count(f) FROM m", has_rows(1));
     cluster.nodes[2].kill_replicator();
-    // Older than the drop, but the others get it later.
+    // This write precedes the drop, but reaches the other nodes after it.
     cluster
         .client(2)
         .write("d", "m,n=2 f=2,g=2 2\nm,n=only f=3 3");

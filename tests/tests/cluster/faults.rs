@@ -64,8 +64,8 @@ impl Links {
     }
 }
 
-/// Causes a random fault and returns its description. A killed or paused process continues right away; other faults
-/// last.
+/// Injects a random fault and returns its description. A killed or paused process is running again on return; other
+/// faults persist.
 fn inject_fault(
     random: &mut SplitMixRng,
     cluster: &mut Cluster,
@@ -89,7 +89,7 @@ fn inject_fault(
         2 => {
             node.kill();
             node.start();
-            format!("both of {index} are killed")
+            format!("both processes of {index} are killed")
         }
         3 => {
             // This can exceed the election timeout of the others.
@@ -150,8 +150,8 @@ fn inject_fault(
     }
 }
 
-/// Changes the schema and deletes series through random nodes until it is told to stop. Returns the series whose
-/// deletion was acknowledged, and those that may be deleted.
+/// Changes the schema and deletes series through random nodes until `stopping` is set. Returns the series whose
+/// deletion was acknowledged, and those whose deletion was attempted.
 fn change_schema(urls: &[String], seed: u64, stopping: &AtomicBool) -> [BTreeSet<usize>; 2] {
     let mut random = SplitMixRng::new(seed);
     let clients: Vec<Client> = urls.iter().map(|url| Client::new(url)).collect();
@@ -273,7 +273,7 @@ fn random_faults_lose_no_write_and_undo_no_delete() {
         .collect();
     assert!(
         remaining.is_disjoint(&deleted),
-        "deleted and back: {:?}",
+        "deleted series reappeared: {:?}",
         remaining.intersection(&deleted)
     );
     let untouched: BTreeSet<usize> = (0..INITIAL_SERIES)

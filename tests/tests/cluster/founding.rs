@@ -1,5 +1,5 @@
-//! Founds clusters: from nothing, from a standalone node, and from the last remaining node. Also adds and removes
-//! members.
+//! Bootstraps clusters from empty nodes, from a standalone node, and from the last surviving node. Also adds and
+//! removes members.
 
 use std::fs;
 use std::process::Output;
@@ -48,7 +48,7 @@ fn first_standalone_node_seeds_cluster_and_second_stays_out() {
     });
     // The third node would lose its data.
     cluster.nodes[2].start();
-    wait::until("it says why it stays outside", RECOVERY_TIMEOUT, || {
+    wait::until("the node logs why it cannot join", RECOVERY_TIMEOUT, || {
         let log = cluster.nodes[2].replicator_log();
         log.contains("already belongs to a cluster").then_some(())
     });
@@ -73,8 +73,7 @@ fn first_standalone_node_seeds_cluster_and_second_stays_out() {
     }
 }
 
-/// A member that runs standalone must not change the schema, because its schema and that of the cluster would diverge
-/// for good.
+/// A member that runs standalone must not change the schema, because it would diverge permanently from the cluster's.
 #[test]
 fn member_in_standalone_mode_accepts_writes_but_not_ddl() {
     let mut cluster = Cluster::start(3);
@@ -183,24 +182,24 @@ fn members_can_be_added_removed_and_readded() {
     let leader = cluster.leader();
     let drained = cluster_command(&cluster, leader, &["drain"]);
     assert!(drained.status.success(), "{drained:?}");
-    wait::until("another one leads", RECOVERY_TIMEOUT, || {
+    wait::until("another node leads", RECOVERY_TIMEOUT, || {
         (cluster.leader() != leader).then_some(())
     });
 }
 
-/// The first founder usually starts the first election. It must not take back the leadership that it handed over.
+/// The first node usually starts the first election. It must not take back the leadership that it handed over.
 #[test]
 fn drained_leader_does_not_regain_leadership() {
     let mut cluster = Cluster::start(4);
     cluster.create_database("d");
     for drained in [false, true] {
-        // A database still knows the last leader for a while after its replicator has stopped.
+        // A database still reports the last leader for a while after its replicator has stopped.
         let leader = wait::until("the leader is drained", RECOVERY_TIMEOUT, || {
             let leader = cluster.leader();
             let output = cluster_command(&cluster, leader, &["drain"]);
             output.status.success().then_some(leader)
         });
-        wait::until("another one leads", RECOVERY_TIMEOUT, || {
+        wait::until("another node leads", RECOVERY_TIMEOUT, || {
             (cluster.leader() != leader).then_some(())
         });
         if drained {

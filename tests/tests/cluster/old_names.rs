@@ -1,4 +1,4 @@
-//! What becomes of the old name of a database or measurement: ordinary writes are forwarded, and everything else that
+//! Using the old name of a renamed database or measurement: ordinary writes are forwarded, and anything else that
 //! would overwrite renamed data or silently do nothing is refused.
 
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ fn start(sandbox: &Sandbox) -> Node {
     node
 }
 
-/// Returns the exit status and the messages of an import.
+/// Runs an import, and returns its exit status and standard error.
 fn import(sandbox: &Sandbox, node: &Node, content: &str, options: &[&str]) -> (i32, String) {
     let path = sandbox.path().join("export.txt");
     std::fs::write(&path, content).unwrap();
@@ -267,7 +267,7 @@ fn restarted_node_applies_rename_before_accepting_writes() {
         result.to_string().contains("values")
     });
     cluster.nodes[2].kill();
-    // Until there is a leader again, a change may be made although its answer is an error.
+    // Until a new leader is elected, a change can be applied even though it returns an error.
     cluster.change_schema(0, "", "CREATE DATABASE d");
     cluster
         .client(0)
@@ -277,7 +277,7 @@ fn restarted_node_applies_rename_before_accepting_writes() {
     cluster.nodes[leader].kill();
     cluster.nodes[2].start();
     cluster.client(2).write("d", "n v=2 2");
-    // A point in the wrong measurement shows only once the node has applied the rename.
+    // A point in the wrong measurement becomes visible only after the node has applied the rename.
     cluster.change_schema(2, "", "CREATE DATABASE later");
     assert_eq!(
         values(cluster.client(2), "d", "SELECT v FROM n WHERE time = 2"),

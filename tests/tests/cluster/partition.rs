@@ -76,7 +76,7 @@ fn partitioned_or_paused_nodes_converge() {
     });
 }
 
-/// All nodes change the schema at once, while connections between hosts fail again and again.
+/// All nodes change the schema at once, while connections between hosts fail repeatedly.
 #[test]
 fn schema_changes_have_one_order_under_partitions() {
     let Some(network) = Network::new("order", 3) else {
@@ -178,13 +178,13 @@ fn down_or_slow_peer_does_not_delay_others() {
         );
         let start = Instant::now();
         let count = written.acknowledged.len() as u64;
-        wait::until("the second has all of it", RECOVERY_TIMEOUT, || {
+        wait::until("the second node has all points", RECOVERY_TIMEOUT, || {
             let rows = cluster.client(1).rows(name, "SELECT count(v) FROM m");
             (rows.first()?[1].as_u64()? == count).then_some(())
         });
         measurements.push((name, count, written.percentile(99), start.elapsed()));
     }
-    eprintln!("database, writes, p99, until the second had the last: {measurements:?}");
+    eprintln!("database, writes, p99, lag of the second node: {measurements:?}");
     for (name, _, _, lag) in &measurements {
         assert!(*lag < Duration::from_secs(2), "{name}: {lag:?}");
     }

@@ -32,7 +32,7 @@ fn last_column(client: &Client, database: &str, statement: &str) -> Value {
 fn data_follows_rename_and_old_names_accept_writes() {
     let sandbox = Sandbox::new();
     let node = start_with_renames(&sandbox);
-    // As Telegraf does at its start.
+    // Telegraf does this at startup.
     node.client().run("CREATE DATABASE d");
     node.client().write("d", "m,h=a v=3 3\nn,h=a v=4 4");
     node.kill();
@@ -165,7 +165,7 @@ fn continuous_queries_follow_renames_in_all_databases() {
     client.run(RENAMES);
     client.run("BACKFILL CONTINUOUS QUERY q ON e; BACKFILL CONTINUOUS QUERY q ON other");
     for target in ["m", "top"] {
-        wait::until("the past is computed", Duration::from_secs(60), || {
+        wait::until("the backfill completes", Duration::from_secs(60), || {
             (last_column(client, "other", &format!("SELECT * FROM {target}")) == json!([1]))
                 .then_some(())
         });
@@ -178,7 +178,7 @@ fn rename_never_silently_truncates_response() {
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    // More than the buffers of a connection hold, so that the responses block before they reach m.
+    // The data exceeds the socket buffers, so that the responses block before they reach m.
     let text = "x".repeat(200);
     for part in 0..10 {
         let times = part * 30_000..(part + 1) * 30_000;
@@ -288,7 +288,7 @@ fn writes_to_node_with_stale_schema_are_replicated() {
     };
     cluster.wait_converged("d", "SELECT v FROM m", has_values(json!([[1, 1]])));
     cluster.nodes[2].kill_replicator();
-    // Until there is a leader again, a change may be made although its answer is an error.
+    // Until a new leader is elected, a change can be applied even though it returns an error.
     cluster.change_schema(0, "", "CREATE DATABASE d");
     cluster.client(0).run(RENAMES);
     let _report = cluster

@@ -59,7 +59,7 @@ fn writes_and_deletes_replicate_to_all_nodes() {
     let is_leader_line =
         |line: &io::Result<String>| line.as_ref().is_ok_and(|l| l.ends_with(" is the leader"));
     assert_eq!(lines.filter(is_leader_line).take(2).count(), 2);
-    // Nobody reads the output any more.
+    // The watcher exits because its output pipe is closed.
     assert!(watcher.wait().unwrap().success());
     cluster.client(0).run("DROP DATABASE d");
     cluster.wait_converged("", "SHOW DATABASES", |response| {
@@ -67,7 +67,7 @@ fn writes_and_deletes_replicate_to_all_nodes() {
     });
 }
 
-/// docs/clustering.md documents these limits. This test shows what happens to users who rely on more.
+/// docs/clustering.md documents these limits. This test shows what happens to users who assume stronger guarantees.
 #[test]
 fn stale_reads_and_lost_updates_occur_as_documented() {
     const QUERY: &str = "SELECT v FROM m";
@@ -80,8 +80,7 @@ fn stale_reads_and_lost_updates_occur_as_documented() {
     };
     cluster.wait_converged("d", QUERY, |response| value(response) == Some(0.0));
 
-    // Two nodes write to the same point before they hear of each other. Each reads its own value, and one value is
-    // lost.
+    // Two nodes write to the same point before either write replicates. Each reads its own value, and one is lost.
     let replicators = &cluster.nodes[..2];
     for node in replicators {
         node.signal_replicator("STOP");
@@ -181,8 +180,7 @@ fn without_quorum_ddl_fails_but_writes_and_queries_work() {
     assert_eq!(quorum.status, 204);
 }
 
-/// Regardless of the nodes that drop and create the database, points written to the new one must not be dropped with
-/// the old one.
+/// Points written to a recreated database must not be dropped with the old one, whichever nodes drop and create it.
 #[test]
 fn write_after_remote_database_recreation_survives() {
     let cluster = Cluster::start(3);
@@ -235,7 +233,7 @@ fn peer_lag_survives_replicator_restart() {
     cluster.nodes[0].start_replicator();
     let start = Instant::now();
     wait::until(
-        "it is so since before the restart",
+        "the lag includes the time before the restart",
         RECOVERY_TIMEOUT,
         || {
             let since_start = start.elapsed().as_secs_f64();
@@ -266,7 +264,7 @@ fn full_hint_disk_loses_no_write() {
         let line = format!("m v={time},s=\"{time}{text}\" {time}");
         cluster.client(0).write("d", &line);
     }
-    wait::until("the node says so", RECOVERY_TIMEOUT, || {
+    wait::until("the node reports degraded hints", RECOVERY_TIMEOUT, || {
         let metrics = cluster.client(0).get("/cluster/metrics").json();
         metrics["degraded"]
             .to_string()
@@ -360,7 +358,7 @@ fn write_sees_database_just_created_on_other_node() {
     }
 }
 
-/// Under load, comparing write latencies with and without the fault.
+/// Runs under load, and compares write latencies with and without the kills.
 #[test]
 fn repeated_replicator_kills_lose_no_write() {
     let mut cluster = Cluster::start(3);
@@ -423,7 +421,7 @@ fn continuous_query_runs_on_one_node_and_fails_over() {
     let first = wait::until("a node runs it", RECOVERY_TIMEOUT, || find_runner(&cluster));
     // All nodes know the last run.
     for index in 0..3 {
-        wait::until("its last run travels", RECOVERY_TIMEOUT, || {
+        wait::until("the last run is replicated", RECOVERY_TIMEOUT, || {
             (!query_status(&cluster, index)["last_run"].is_null()).then_some(())
         });
         assert_eq!(

@@ -14,7 +14,7 @@ fn has_rows(count: u64) -> impl Fn(&serde_json::Value) -> bool {
     move |response| response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
 }
 
-/// The delay before the last node starts: `CLUSTER_PAUSE` seconds, or as soon as they have a leader.
+/// The delay before the last node starts: `CLUSTER_PAUSE` seconds after the others elect a leader, 0 by default.
 fn start_delay() -> Duration {
     Duration::from_secs(setting::env_number("CLUSTER_PAUSE", 0))
 }
@@ -50,7 +50,7 @@ fn mismatched_peer_lists_block_bootstrap_and_are_logged() {
     for index in [0, 1] {
         cluster.nodes[index].start();
     }
-    wait::until("the logs tell the difference", RECOVERY_TIMEOUT, || {
+    wait::until("the mismatch is logged", RECOVERY_TIMEOUT, || {
         let log = cluster.nodes[0].replicator_log();
         let missing = &cluster.nodes[2].address;
         let mut lines = log.lines();
@@ -59,7 +59,7 @@ fn mismatched_peer_lists_block_bootstrap_and_are_logged() {
             .then_some(())
     });
     assert_eq!(cluster.nodes[0].leader(), None);
-    // With the corrected configuration, they found the cluster.
+    // With the corrected configuration, they form the cluster.
     let others = format!(
         "\"{}, {}\"",
         cluster.nodes[0].address, cluster.nodes[2].address
@@ -80,7 +80,7 @@ fn replicator_logs_socket_path_of_missing_database() {
         .set("cluster", "socket_dir", &quoted(&elsewhere));
     node.start_replicator();
     let socket = elsewhere.join("database.sock").display().to_string();
-    wait::until("the log names the place", RECOVERY_TIMEOUT, || {
+    wait::until("the socket path is logged", RECOVERY_TIMEOUT, || {
         node.replicator_log().contains(&socket).then_some(())
     });
 }
@@ -97,7 +97,7 @@ fn lost_raft_log_is_reported_with_remedy() {
     // The remaining node is not a majority.
     wipe_replicator(&mut cluster, 1);
     cluster.nodes[1].start_replicator();
-    wait::until("the answer names the remedy", RECOVERY_TIMEOUT, || {
+    wait::until("the response names the remedy", RECOVERY_TIMEOUT, || {
         let reply = cluster.client(0).try_query("", "CREATE DATABASE e").ok()?;
         reply.text().contains("--force-new-cluster").then_some(())
     });
@@ -126,8 +126,7 @@ fn wiped_replicator_rejoins_as_new_member() {
     cluster.nodes[wiped].start_replicator();
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(1));
     cluster.change_schema(wiped, "", "CREATE DATABASE e");
-    // The node must replace its former self in the cluster. Until then, two of three members are missing if another one
-    // dies.
+    // The node must replace its old membership. Until it does, one more failure leaves two of three members missing.
     let third = &cluster.nodes[(wiped + 2) % 3].replicator_address;
     let third = Client::new(&format!("http://{third}"));
     wait::until("three members again", RECOVERY_TIMEOUT, || {

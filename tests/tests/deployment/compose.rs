@@ -1,6 +1,6 @@
-//! Runs docker-compose.yml: three nodes form a cluster, each service is restarted alone, and Prometheus scrapes all of
-//! them, also with a bucket and with HTTPS. The services run once as containers and once as processes, for machines
-//! without a Docker engine.
+//! Runs docker-compose.yml: three nodes form a cluster, each service is restarted on its own, and Prometheus scrapes
+//! them all. The S3 and HTTPS profiles are covered too. The services run once as containers and once as plain
+//! processes, for machines without a Docker engine.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -64,7 +64,7 @@ impl<S: Services> Deployment<S> {
             std::fs::write(&ca_file, authority.stdout).unwrap();
             deployment.authority = Some(ca_file);
         }
-        wait::until("a database can be made", TIMEOUT, || {
+        wait::until("a database can be created", TIMEOUT, || {
             deployment.query(8086, "CREATE DATABASE demo")
         });
         eprintln!("{profile}: a cluster after {:?}", start.elapsed());
@@ -102,7 +102,7 @@ impl<S: Services> Deployment<S> {
 
     /// Waits until Prometheus has failed to find the CA certificate of the nodes, to test that it tries again.
     fn wait_for_missing_ca_error(&self) {
-        wait::until("Prometheus lacks the authority", TIMEOUT, || {
+        wait::until("Prometheus lacks the CA certificate", TIMEOUT, || {
             let metrics = self.curl(&["http://localhost:9090/metrics"])?;
             let failed = "prometheus_target_scrape_pools_failed_total ";
             let failed = metrics.lines().find_map(|line| line.strip_prefix(failed))?;
@@ -133,20 +133,20 @@ impl<S: Services> Deployment<S> {
         assert!(self.write(8086, "m v=1 1"));
         self.wait_for_rows(8286, 1);
 
-        // Only a replicator, during writes.
+        // Restart only a replicator, during writes.
         self.services.restart("replicator2");
         for time in 2..=20 {
             assert!(self.write(8186, &format!("m v=1 {time}")));
         }
         self.wait_for_rows(8086, 20);
 
-        // A database that is killed.
+        // Kill a database.
         self.services.kill("node3");
         assert!(self.write(8086, "m v=1 21"));
         self.services.start(&["node3"]);
         self.wait_for_rows(8286, 21);
 
-        // A node without a network.
+        // Disconnect a node from the network.
         self.services.disconnect("node2");
         assert!(self.write(8086, "m v=1 22"));
         std::thread::sleep(OUTAGE_DURATION);
@@ -159,7 +159,7 @@ impl<S: Services> Deployment<S> {
         });
     }
 
-    /// With files mirrored to a bucket.
+    /// Checks that files are mirrored to a bucket.
     fn check_s3(&self) {
         assert!(self.write(8086, "m v=1 1"));
         self.wait_for_rows(8286, 1);
@@ -173,7 +173,7 @@ impl<S: Services> Deployment<S> {
         });
     }
 
-    /// With HTTPS everywhere.
+    /// Checks the cluster with HTTPS on all connections.
     fn check_tls(&self) {
         // Two nodes form a cluster. The third one may join later.
         wait::until("the second node takes a point", TIMEOUT, || {
@@ -185,8 +185,8 @@ impl<S: Services> Deployment<S> {
     }
 }
 
-/// Checks everything that the documentation promises of `docker-compose.yml`, with each profile. `inspect` inspects the
-/// running services.
+/// Checks everything that the documentation promises about `docker-compose.yml`, in each profile. `inspect` runs
+/// extra checks on the running services.
 fn run_all<S: Services>(services: S, inspect: impl FnOnce(&S)) {
     let mut plain = Deployment::start(services, "", &["prometheus"]);
     plain.check_restarts();

@@ -12,7 +12,7 @@ fn script(name: &str) -> Command {
     Command::new(process_tests::tests_path(&format!("../scripts/{name}")))
 }
 
-/// The directory `dist/`, which nobody else changes while the guard is held.
+/// Builds `dist/` and returns its path. No other test changes it while the guard is held.
 fn build_dist() -> (PathBuf, MutexGuard<'static, ()>) {
     static DIST: Mutex<()> = Mutex::new(());
     let guard = DIST.lock().unwrap_or_else(PoisonError::into_inner);
@@ -110,7 +110,7 @@ fn install_from_repository(dist_dir: &Path, root: &Path) {
     let _output = machine.run(1, "hyperbytedb version; ls /usr/lib/hyperbytedb/libchdb.so");
 }
 
-/// A small Debian installation in which apt asks no questions.
+/// Creates a small Debian installation with a non-interactive apt.
 fn bootstrap_debian(root: &Path) {
     tools::run(script("docker").arg("root").arg(root));
     std::fs::remove_file(root.join("etc/apt/sources.list")).unwrap();
@@ -122,7 +122,8 @@ fn bootstrap_debian(root: &Path) {
     std::fs::create_dir_all(root.join("var/cache/apt/archives/partial")).unwrap();
 }
 
-/// Copies packages to root's home directory, with an older version of the database for now.
+/// Copies the packages to root's home directory. The database package goes into `new/`, and is replaced by a copy with
+/// an older version number.
 fn copy_packages(package_files: &[PathBuf], root: &Path) {
     let to = root.join("root");
     std::fs::create_dir_all(to.join("new")).unwrap();
@@ -138,7 +139,7 @@ fn copy_packages(package_files: &[PathBuf], root: &Path) {
     run_in_chroot(root, older);
 }
 
-/// `docs/install.md`: from the installation to the removal.
+/// `docs/install.md`: installs, upgrades, downgrades and removes the packages.
 fn install(root: &Path) {
     let blocks = page_blocks("docs/install.md");
     let blocks: Vec<&CodeBlock> = blocks
@@ -210,7 +211,7 @@ fn check_cluster_setup(root: &Path) {
     let file = directory.path().join("haproxy.cfg");
     std::fs::write(&file, &blocks[proxy].text).unwrap();
     let _killed = machines.run(2, "systemctl kill --signal=KILL hyperbytedb");
-    // It is stopped together with the machines.
+    // HAProxy is stopped together with the machines.
     let script = format!(
         "export no_proxy=*; PATH=$PATH:/usr/sbin; haproxy -D -f {}; url=http://127.0.0.1:8086; \
          for time in 1 2 3 4 5 6; do \
@@ -224,14 +225,14 @@ fn check_cluster_setup(root: &Path) {
                   sudo -u hyperbytedb hyperbytedb backup --to /var/backups/hyperbytedb";
     let _output = machines.run(1, backup);
     machines.run_blocks(&blocks[proxy..]);
-    // Founds a new cluster from the data of one node.
+    // The last blocks formed a new cluster from the data of one node.
     let change = "until hyperbytedb query 'CREATE DATABASE anew'; do sleep 0.1; done; \
                   hyperbytedb cluster status --wait-equal 60";
     let output = machines.run(1, change);
     assert!(output.contains("10.0.0.3:8086: equal"), "{output}");
 }
 
-/// The pages about services, on machines booted by systemd.
+/// Follows the manual's pages about services on machines booted by systemd.
 #[test]
 fn packages_and_services_match_manual() {
     if !tools::is_root() {
@@ -308,7 +309,7 @@ fn docker_context_has_sources_and_no_local_files() {
     tools::run(&mut script("check-docker-context"));
 }
 
-/// Workflows run elsewhere, but the targets that they call must exist.
+/// CI workflows cannot run here, but the targets that they call must exist.
 #[test]
 fn workflows_call_existing_make_targets() {
     let root = process_tests::tests_path("..");

@@ -1,4 +1,4 @@
-//! `docs/clients.md`: runs the examples for the published libraries. The package follows the language of the block.
+//! `docs/clients.md`: runs the examples for the published libraries. Each code fence names a language and a package.
 
 use std::fs;
 

@@ -1,5 +1,5 @@
-//! Checks that everything mentioned in documents exists: configuration keys, files and their sections. The tests in
-//! `manual` execute the instructions.
+//! Checks that the configuration keys, files and sections that the documents mention exist. The other tests in `manual`
+//! execute the instructions.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -148,7 +148,7 @@ fn mentioned_config_keys_exist() {
     assert!(missing.is_empty(), "{}", missing.join("\n"));
 }
 
-/// The documents for readers.
+/// The user-facing documents.
 fn documents() -> Vec<PathBuf> {
     let root = process_tests::tests_path("..");
     let mut files = Vec::new();

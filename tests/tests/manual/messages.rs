@@ -5,7 +5,7 @@ use std::path::Path;
 
 use process_tests::node::find_files;
 
-/// Messages of libraries.
+/// Messages that come from third-party libraries.
 const LIBRARY_MESSAGES: [&str; 1] = ["invalid peer certificate"];
 
 /// The source code of all programs, with multi-line strings joined.

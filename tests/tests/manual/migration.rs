@@ -3,7 +3,7 @@
 use process_tests::manual::{IsolatedShell, page_blocks};
 use process_tests::tools;
 
-/// An InfluxDB with points, and a continuous query.
+/// Starts an InfluxDB with points and a continuous query.
 const PREPARE: &str = "
     mkdir old
     cat >old.conf <<END
@@ -27,7 +27,7 @@ END
     old /query --data-urlencode 'q=CREATE DATABASE telegraf; CREATE USER anna WITH PASSWORD '\"'secret'\"'' >/dev/null
     old /query --data-urlencode 'q=CREATE CONTINUOUS QUERY c ON telegraf BEGIN SELECT max(v) INTO n FROM m GROUP BY time(1d) END' >/dev/null
     seq 100 | sed 's/.*/m v=& &/' | old '/write?db=telegraf' --data-binary @-";
-/// The expected state at the end.
+/// Prints the final state.
 const CHECK: &str = "
     hyperbytedb query --db telegraf 'SELECT count(v) FROM m' | tail -1
     hyperbytedb query 'SHOW USERS; SHOW CONTINUOUS QUERIES'";
@@ -35,9 +35,9 @@ const CHECK: &str = "
 #[test]
 fn migration_guide_works() {
     if let Err(reason) = tools::program("influxd", "influxdb") {
-        return tools::cannot_run("the way from InfluxDB", &reason);
+        return tools::cannot_run("the migration guide", &reason);
     }
-    let Some(shell) = IsolatedShell::new("the way from InfluxDB") else {
+    let Some(shell) = IsolatedShell::new("the migration guide") else {
         return;
     };
     let blocks = page_blocks("docs/from-influxdb.md");
@@ -56,7 +56,7 @@ fn migration_guide_works() {
         })
         .collect();
     assert!(steps.len() >= 3, "{steps:#?}");
-    // Points that come after the first step are copied, or migrated by the last one.
+    // Points written after the first step arrive as shadow copies, or are migrated by the last step.
     let (first, rest) = steps.split_at(1);
     let later = "old '/write?db=telegraf' --data-binary 'm v=1 1000'";
     let script = [PREPARE, &first.concat(), later, &rest.concat(), CHECK].join("\n");

@@ -22,7 +22,7 @@ fn quick_start_works_in_fresh_clone() {
     clone.args(["clone", "--quiet", "--no-tags"]);
     let cloned = clone.arg(&repository).arg(&tree).output();
     if !cloned.is_ok_and(|output| output.status.success()) {
-        return tools::cannot_run("the README", "this tree is no clone");
+        return tools::cannot_run("the README", "this tree is not a Git clone");
     }
     // Provides the binaries that `make run` would compile.
     let release_dir = tree.join("target/release");

@@ -1,4 +1,4 @@
-//! Repeated runs of `export --parquet` keep a copy that every engine reads correctly.
+//! Repeated runs of `export --parquet` maintain a copy that every engine reads correctly.
 
 use std::fs;
 use std::path::PathBuf;
@@ -43,7 +43,7 @@ impl ExportedNode {
         assert!(!response.to_string().contains("\"error\""), "{response}");
     }
 
-    /// Lets the points expire that are older than a number of days.
+    /// Sets the retention policy's duration, so that older points expire.
     pub fn set_retention_days(&self, days: i64) {
         self.execute(&format!(
             "ALTER RETENTION POLICY autogen ON db DURATION {days}d"
@@ -61,7 +61,7 @@ impl ExportedNode {
         tools::run(&mut self.command(options))
     }
 
-    /// Runs an export that is killed just before it puts its `nth` file in place, if it has that many.
+    /// Runs an export that is killed just before it renames its `nth` file, if it writes that many.
     pub fn export_until_killed(&self, nth: u64) {
         let export = self.command(&[]);
         let strace = tools::program("strace", "strace").expect("strace");
@@ -83,7 +83,7 @@ impl ExportedNode {
         self.sandbox.path().join(relative)
     }
 
-    /// Asserts that every engine reads these rows of `m`, whose files agree on their types.
+    /// Asserts that every engine reads these rows of `m`, and that its files agree on column types.
     pub fn assert_rows(&self, expected: &Value) {
         let mut engines = Engine::all();
         engines[0].assert_types_agree(&self.directory("m"));
@@ -146,7 +146,7 @@ fn columns_named_like_directory_keys_survive() {
         "time": JANUARY, "tag_date_": "a", "tag_DB": "b", "tag_measurement": "c", "tag_date": "d",
         "field_rp": 1, "field_Date": 2, "field_Time": 3,
     }]));
-    // A single file has no directories around it.
+    // A single-file export has no partition directories, so its columns keep their names.
     let single = "/api/v1/export?db=db&rp=autogen&measurement=m&format=parquet";
     let path = copy.sandbox.path().join("single.parquet");
     fs::write(&path, copy.node.client().get(single).body).unwrap();

@@ -1,4 +1,4 @@
-//! A copy has every point of the node, and keeps those that the node has lost by expiry.
+//! An exported copy has every point of the node, and also retains those that have expired on the node.
 
 use std::fs;
 
@@ -17,7 +17,7 @@ fn earlier_day() -> i64 {
 }
 
 impl ExportedNode {
-    /// Lets the points before a time expire, and removes them as the retention worker would at some later time.
+    /// Expires the points before a time, and removes them as the retention worker eventually would.
     fn expire_before(&self, time_us: i64) {
         let seconds = (now_us() - time_us) / 1_000_000;
         self.execute(&format!(

@@ -1,8 +1,8 @@
 //! Random writes, deletes, type changes, renames, expiry, lengthened policies and removed files between exports,
 //! compared with a model of the points.
 //!
-//! Every value names the tag or field that it was written to. So the test notices a value in a wrong column without
-//! repeating how the export names columns. `TEST_SEED` is the first seed, and `COPY_SEEDS` the number of seeds.
+//! Every value encodes the tag or field that it was written to, so the test detects a value in the wrong column without
+//! duplicating the export's naming rules. `TEST_SEED` is the first seed, and `COPY_SEEDS` the number of seeds.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ enum FieldType {
 
 #[derive(Debug, Clone, PartialEq)]
 enum Cell {
-    /// Its thousands are the index of its field in [`FIELDS`].
+    /// The value divided by 1000 is the index of its field in [`FIELDS`].
     Number(f64),
     /// `tag:KEY` or `field:KEY`.
     Text(String),
@@ -148,7 +148,7 @@ impl Model {
             .insert(time, cells.map(|cell| (cell.source(), cell)).into());
     }
 
-    /// A field that has values in the node.
+    /// Picks a random field; `None` if it has no values on the node.
     fn pick_field(&mut self) -> Option<&'static str> {
         let field = self.pick(&FIELDS);
         let source = format!("field:{field}");
@@ -219,8 +219,8 @@ impl Model {
         points
     }
 
-    /// Lets the oldest day expire, which the copy must be up to date with. Sometimes lengthens the policy again, and
-    /// writes a point to an expired day.
+    /// Expires the oldest day, which must already be exported. Sometimes lengthens the policy again, and writes a point
+    /// to an expired day.
     fn expire_oldest_day(&mut self, engines: &mut [Engine]) {
         let age = self.ages.pop().expect("a day");
         self.copy.set_retention_days(age - 10);
@@ -287,7 +287,7 @@ impl Model {
         }
     }
 
-    /// Asserts that each column has one tag or field, and that points which the node has are in one column for each.
+    /// Also asserts that each column holds one tag or field, and that live points use one column per tag or field.
     fn parse_points(&self, rows: &[Row]) -> Points {
         let mut sources = BTreeMap::new();
         let mut live_columns = BTreeMap::new();

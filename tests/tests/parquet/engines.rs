@@ -102,12 +102,12 @@ impl Engine {
 
 impl Drop for Engine {
     fn drop(&mut self) {
-        // Waiting closes the input, which ends the process. A failure has shown in `query`.
+        // Waiting closes the input, which ends the process. `query` has already reported any failure.
         let _status = self.process.wait();
     }
 }
 
-/// The expression with which the manual converts Spark's `time` of the node's own files.
+/// The manual's Spark expression that converts the `time` column of the node's data files.
 pub fn spark_time_conversion() -> &'static str {
     let mut code = MANUAL.split('`');
     code.find(|code| code.starts_with(".withColumn("))

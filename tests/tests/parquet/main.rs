@@ -34,7 +34,7 @@ fn points() -> String {
 fn pyarrow_and_duckdb_read_the_files() {
     let python = match tools::python(&["pyarrow==21.0.0", "duckdb==1.3.2"]) {
         Ok(python) => python,
-        Err(reason) => return tools::cannot_run("reading the files with others", &reason),
+        Err(reason) => return tools::cannot_run("reading the files with other programs", &reason),
     };
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1").with(
         "write",
@@ -66,7 +66,7 @@ fn pyarrow_and_duckdb_read_the_files() {
     }
 }
 
-/// A node with these points, except for those of one host.
+/// Starts a node with [`points`], and deletes those of one host.
 fn node_with_deleted_host() -> (Sandbox, Node) {
     let sandbox = Sandbox::new().with("write", "unsigned_integers", "true");
     let node = sandbox.start();
@@ -77,8 +77,8 @@ fn node_with_deleted_host() -> (Sandbox, Node) {
     (sandbox, node)
 }
 
-/// Runs the output of `hyperbytedb files` with the programs for which it is meant. Up to the time that it names, they
-/// must return the same counts as InfluxQL, although some points are deleted and others are in memory.
+/// Runs the output of `hyperbytedb files` in the programs that it targets. Up to the time that the command reports,
+/// they must return the same counts as InfluxQL, even though some points are deleted and others are in memory.
 #[test]
 fn listed_files_match_node_query_results() {
     let python = match tools::python(tools::DUCKDB_ENVIRONMENTS[0]) {
@@ -127,8 +127,8 @@ fn listed_files_match_node_query_results() {
     }
 }
 
-/// The bounds lie half a microsecond from points, where an engine that rounds would select others. The directory has a
-/// quote in its name.
+/// The bounds are half a microsecond away from points, so an engine that rounds would select different ones. The
+/// directory has a quote in its name.
 #[test]
 fn files_statement_selects_exact_time_range_in_all_engines() {
     let copy = copy::ExportedNode::start();
@@ -165,7 +165,7 @@ fn files_statement_selects_exact_time_range_in_all_engines() {
     }
 }
 
-/// The files of the two days differ in their tags.
+/// The files of the two days have different tags.
 #[test]
 fn files_statement_has_exact_end_and_uniform_missing_tags() {
     let copy = copy::ExportedNode::start();

@@ -1,5 +1,5 @@
 //! Backfills of continuous queries: compared with the runs of a real InfluxDB, across a kill -9, in a cluster, and when
-//! something changes under them.
+//! the schema or privileges change.
 
 mod changes;
 
@@ -24,7 +24,7 @@ fn sandbox() -> Sandbox {
     Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"")
 }
 
-/// The state of a backfill by the names of its columns.
+/// The row of `SHOW BACKFILLS` for a query, keyed by column name.
 fn backfill_status(client: &Client, query: &str) -> Value {
     let response = client.query("", "SHOW BACKFILLS");
     let series = response["results"][0]["series"].as_array().cloned();
@@ -72,8 +72,8 @@ fn points() -> String {
     lines.join("\n")
 }
 
-/// A continuous query, and the runs that InfluxDB would have made: their distance, the length of their time range, and
-/// the offset of their borders from midnight UTC.
+/// A continuous query, and the runs that InfluxDB would have made: the interval between them, the length of their time
+/// range, and the offset of their boundaries from midnight UTC.
 struct Case {
     resample: &'static str,
     select: &'static str,
@@ -156,7 +156,7 @@ fn target_series(client: &Client) -> Value {
     series
 }
 
-/// InfluxDB executes the statement of every run that has points.
+/// Executes on InfluxDB the statement of every run that has points.
 fn run_all(client: &Client, case: &Case) {
     let (every, length, offset) = case.runs;
     let (select, clauses) = case.select.rsplit_once(" GROUP BY ").expect("GROUP BY");
@@ -237,10 +237,10 @@ fn minutely_points(count: i64) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Filled with numbers, each minute is computed by itself, which takes a while.
+/// The numeric fill makes the backfill compute each minute separately, which takes a while.
 const MINUTELY_CQ: &str = "CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT max(v) AS v, sum(w) AS w INTO d.autogen.o FROM d.autogen.m GROUP BY time(1m) fill(7) END";
 
-/// Waits until a part is computed.
+/// Waits until the backfill has made some progress.
 fn wait_for_progress(client: &Client) -> String {
     wait::until("it has begun", TIMEOUT, || {
         let status = backfill_status(client, "q");
@@ -284,7 +284,7 @@ fn backfill_resumes_after_kill() {
     let client = node.client();
     let status = backfill_status(client, "q");
     let later = status["computed_until"].as_str().unwrap_or_default();
-    assert!(later >= computed.as_str(), "{status} begins anew");
+    assert!(later >= computed.as_str(), "{status} started over");
     wait_for(client, "q", "finished");
     let raw = client.rows("d", "SELECT v, w FROM m");
     assert_eq!(raw.len() as i64, count);
@@ -374,7 +374,7 @@ fn backfill_can_be_cancelled_and_ends_with_dropped_query() {
     assert_eq!(backfill_status(client, "q")["state"], "cancelled");
     let not_running = error("KILL BACKFILL q ON d");
     assert!(not_running.contains("no backfill"), "{not_running}");
-    // The same statement again does not compute the past again.
+    // Repeating the CREATE statement does not restart the backfill.
     client.run(MINUTELY_CQ);
     assert_eq!(backfill_status(client, "q")["state"], "cancelled");
 
@@ -393,7 +393,7 @@ fn backfill_can_be_cancelled_and_ends_with_dropped_query() {
     wait_for_progress(client);
     client.run("DROP CONTINUOUS QUERY q ON d");
     assert_eq!(backfill_status(client, "q"), Value::Null);
-    // Both workers go on.
+    // Both workers keep running.
     client.run("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT count(v) INTO d.autogen.n FROM d.autogen.m GROUP BY time(1d) END");
     wait_for(client, "q", "finished");
     let days = client.rows("d", "SELECT sum(count) FROM n");

@@ -1,4 +1,4 @@
-//! Columns in MessagePack. The examples in the documentation must work, and invalid bodies must be harmless.
+//! Columnar writes in MessagePack. The examples in the documentation must work, and invalid bodies must be harmless.
 
 use std::fs;
 use std::process::Command;

@@ -7,7 +7,7 @@ use process_tests::compare::{json_equal, nearly_equal};
 use process_tests::{Client, Cluster, InfluxDb, Sandbox, setting, wait};
 use serde_json::Value;
 
-/// The time limit for work that is due.
+/// How long to wait for a scheduled run.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// `CREATE CONTINUOUS QUERY` statements without their names. `Ns` stands for N units of time. They cover basic queries,
@@ -42,7 +42,7 @@ fn now() -> Duration {
         .expect("a time after 1970")
 }
 
-/// Replaces the units in a definition with `unit` seconds each.
+/// Multiplies each `Ns` duration in a definition by `unit`.
 fn scaled(definition: &str, unit: u64) -> String {
     let mut out = String::new();
     let mut digits = String::new();
@@ -110,7 +110,7 @@ fn results_match_influxdb_across_kill() {
     let node = sandbox.start();
     create(influxdb.client(), unit);
     create(node.client(), unit);
-    // The next full second but one, so that no interval has started in either server.
+    // Start at the second after next, so that no interval has begun on either server.
     let from = Duration::from_secs(now().as_secs() + 2);
     let until = from + Duration::from_secs(seconds);
     let points = points(from, seconds);
@@ -122,10 +122,10 @@ fn results_match_influxdb_across_kill() {
     };
     wait_until_time(from + Duration::from_secs(seconds / 3));
     node.kill();
-    // At least three intervals.
+    // Stay down for at least three intervals.
     wait_until_time(from + Duration::from_secs(seconds / 3 + 4 * unit));
     let node = sandbox.start();
-    // The query with the longest range still computes the last points for nine units after them.
+    // The query with the longest range keeps recomputing the last points for nine more units.
     wait_until_time(until + Duration::from_secs(9 * unit));
     let mut both = (Value::Null, Value::Null);
     let matched = wait::within(TIMEOUT, || {
@@ -215,7 +215,7 @@ fn failing_query_reports_error_and_catches_up() {
         let rows = client.rows("db", &format!("SELECT sum(count) FROM db.{target}"));
         rows.first().and_then(|row| row[1].as_u64())
     };
-    wait::until("the other one goes on", TIMEOUT, || {
+    wait::until("the other query keeps running", TIMEOUT, || {
         (total_count(client, "autogen.good") == Some(3000)).then_some(())
     });
     client.run("CREATE RETENTION POLICY sums ON db DURATION 2d REPLICATION 1");
@@ -282,7 +282,7 @@ fn slow_query_does_not_delay_others() {
     });
     let computed = || client.rows("db", "SELECT count FROM fast").len();
     let before = computed();
-    wait::until("the other one goes on", TIMEOUT, || {
+    wait::until("the other query keeps running", TIMEOUT, || {
         (computed() >= before + 2).then_some(())
     });
     let slow = query_status(client, "slow");

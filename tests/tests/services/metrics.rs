@@ -45,7 +45,7 @@ fn value(text: &str, sample: &str) -> f64 {
     line.parse().expect("a number")
 }
 
-/// A bit of every kind of work, including errors.
+/// Generates a little of every kind of work, including errors.
 fn generate_activity(node: &Node) {
     let client = node.client();
     client.run("CREATE DATABASE d");
@@ -172,7 +172,7 @@ fn prometheus_scrapes_node() {
         let target = format!("/api/v1/query?query={}", encode(query));
         let reply = prometheus.send("GET", &target, &[], ()).ok()?;
         if reply.status != 200 {
-            // The node is still starting.
+            // Prometheus is still starting.
             return None;
         }
         let sample = reply.json()["data"]["result"][0].clone();
@@ -225,7 +225,7 @@ fn metrics_are_served_while_queries_are_queued() {
     let node = sandbox.start();
     generate_activity(&node);
     node.client().write("d", "cpu v=1 1");
-    // Clients that request much data and read nothing. The first one keeps its permit.
+    // These clients request a large result and never read it. The first one keeps its permit.
     let statement =
         "SELECT count(v) FROM cpu WHERE time >= 0 AND time < 2000000s GROUP BY time(1s) fill(0)";
     let request = format!(

@@ -1,5 +1,5 @@
-//! Checks that alerts, dashboards and the runbook match the programs. Each metric that they mention must be in the
-//! tables, and each alert needs a test and a section with instructions.
+//! Checks that alerts, dashboards and the runbook match the programs. Each metric that they mention must be
+//! documented, and each alert needs a test and a runbook section.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -36,7 +36,7 @@ fn find_metrics(text: &str) -> BTreeSet<String> {
     names.map(str::to_string).collect()
 }
 
-/// Fails unless a metric is in the tables of the programs.
+/// Fails unless a metric is documented in `docs/metrics.md`.
 fn check_documented(documented: &BTreeSet<String>, name: &str, source: &str) -> Result<(), String> {
     let base_name = ["_bucket", "_sum", "_count"]
         .iter()
@@ -46,7 +46,7 @@ fn check_documented(documented: &BTreeSet<String>, name: &str, source: &str) -> 
         Ok(())
     } else {
         Err(format!(
-            "{source} names {name}, which is in no table of metrics"
+            "{source} names {name}, which is not a documented metric"
         ))
     }
 }
@@ -62,7 +62,7 @@ fn alerts(rules: &str) -> Vec<&str> {
 /// Fails unless an alert has a test and a section in the runbook.
 fn check_alert(alert: &str, tests: &str, runbook: &str) -> Result<(), String> {
     if !tests.contains(&format!("alertname=\"{alert}\"")) {
-        return Err(format!("alerts.test.yml has no case of {alert}"));
+        return Err(format!("alerts.test.yml has no test for {alert}"));
     }
     if runbook.contains(&format!("\n## {alert}\n")) {
         Ok(())
@@ -88,7 +88,10 @@ fn alerts_and_dashboards_use_existing_metrics() {
         }
     }
     let unknown_metric = check_documented(&documented, "hyperbytedb_nosuch_total", "a dashboard");
-    assert!(unknown_metric.is_err(), "the check finds nothing");
+    assert!(
+        unknown_metric.is_err(),
+        "the check accepts an unknown metric"
+    );
 }
 
 #[test]
@@ -107,12 +110,12 @@ fn every_alert_has_test_and_runbook_section() {
     }
     assert!(check_alert("NoSuchAlert", &tests, &runbook).is_err());
     for section in runbook.lines().filter_map(|line| line.strip_prefix("## ")) {
-        assert!(alerts.contains(&section), "{section} is no alert");
+        assert!(alerts.contains(&section), "{section} is not an alert");
     }
 }
 
-/// The queries of panels with their titles, and with variables substituted: in PromQL (`expr`) or in InfluxQL
-/// (`query`).
+/// The title and query of each panel, with variables substituted. `language` is `expr` for PromQL or `query` for
+/// InfluxQL.
 fn panel_queries(language: &str) -> Vec<(String, String)> {
     let mut queries = Vec::new();
     for (_, dashboard) in dashboards() {
@@ -197,7 +200,7 @@ fn scrape(program: &Path, cluster: &Cluster, directory: &Path) -> (tools::ChildG
     (running, Client::new(&format!("http://{address}")))
 }
 
-/// A bit of every kind of work, including a refused request and a failed statement.
+/// Generates a little of every kind of work, including a refused request and a failed statement.
 fn generate_activity(node: &ClusterNode) {
     let client = node.client();
     client.write("demo", "m v=1");
@@ -229,7 +232,7 @@ fn every_panel_has_data_in_active_cluster() {
         let target = format!("/api/v1/query?query={}", encode(&expression));
         wait::until(&format!("{panel} ({expression})"), TIMEOUT, || {
             let reply = prometheus.send("GET", &target, &[], ()).ok()?;
-            // The node is still starting.
+            // Prometheus is still starting.
             let response = (reply.status == 200).then(|| reply.json())?;
             let series = response["data"]["result"].as_array()?;
             (!series.is_empty()).then_some(())

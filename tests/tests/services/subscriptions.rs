@@ -9,7 +9,7 @@ use serde_json::json;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A counter of deliveries.
+/// Reads a subscriber counter from `/debug/vars`.
 fn counter(client: &Client, name: &str) -> u64 {
     let vars = client.get("/debug/vars").json();
     let value = vars["subscriber"]["values"][name].as_u64();
@@ -97,7 +97,7 @@ fn points_are_queued_while_destination_is_down() {
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    // Nothing listens on the second address, so the first one takes over.
+    // Nothing listens on one of the addresses, so the other one takes over.
     let unused_url = format!("http://{}", free_address());
     subscribe(
         client,
@@ -148,7 +148,7 @@ fn mutual_subscriptions_deliver_each_point_once() {
                 .client()
                 .write("d", &format!("m v={value} {value}"));
         }
-        wait::until("the points have gone round", TIMEOUT, || {
+        wait::until("the points have reached both nodes", TIMEOUT, || {
             let are_delivered =
                 (0..2).all(|node| delivered_counts()[node] >= before[node] + 50 * round as u64);
             are_delivered.then_some(())
@@ -168,7 +168,7 @@ fn mutual_subscriptions_deliver_each_point_once() {
 fn dead_destinations_share_queue_memory() {
     const DESTINATIONS: u64 = 500;
     const WRITES: u64 = 2_000;
-    // It accepts no connection, and keeps its port from other tests.
+    // The listener never accepts a connection, but reserves its port against other tests.
     let dead = std::net::TcpListener::bind("127.0.0.1:0").expect("a listener");
     let dead = format!("http://{}", dead.local_addr().expect("its address"));
     let sandbox =

@@ -31,7 +31,7 @@ fn collector() -> (String, Receiver<Value>) {
     (url, received)
 }
 
-/// Reads a request and answers it.
+/// Reads a request, responds to it, and returns its JSON body.
 fn handle_request(stream: TcpStream) -> Option<Value> {
     let mut reader = BufReader::new(stream.try_clone().ok()?);
     let mut line = String::new();
@@ -139,7 +139,7 @@ fn unreachable_collector_does_not_affect_requests() {
     for _ in 0..50 {
         node.client().run("SHOW DATABASES");
     }
-    wait::until("a line about it", TIMEOUT, || {
+    wait::until("the failure is logged", TIMEOUT, || {
         sandbox.log().contains("spans not sent").then_some(())
     });
     node.stop();
@@ -163,7 +163,7 @@ fn log_level_changes_at_runtime() {
     assert_eq!(sandbox.log(), log_before);
     assert_eq!(put("debug").json(), json!({ "level": "debug" }));
     let _response = client.get("/ping");
-    wait::until("a line of a ping", TIMEOUT, || {
+    wait::until("the ping is logged", TIMEOUT, || {
         sandbox.log().contains("path=\"/ping\"").then_some(())
     });
     for invalid in ["", "loud", "hyperbytedb%3Dloud"] {

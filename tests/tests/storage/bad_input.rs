@@ -35,7 +35,7 @@ fn query_error(client: &Client, statement: &str) -> String {
     error.to_string()
 }
 
-/// Overwrites the middle of the file with zeros. Head, footer and length stay the same.
+/// Overwrites the middle of the file with zeros. The header, footer and length stay the same.
 fn zero_pages(path: &Path) {
     let mut file = OpenOptions::new()
         .read(true)
@@ -52,8 +52,8 @@ fn zero_pages(path: &Path) {
     file.write_all(&zeros).expect("zeros");
 }
 
-/// Points of four days, so that the measurement has four files. The value of a point is its number, and its time is the
-/// number within its day.
+/// Points spread over four days, so that the measurement has four files. Point `n` has the value `n`, and is `n`
+/// nanoseconds into its day.
 fn four_days(measurement: &str) -> String {
     let day = 86_400_000_000_000_u64;
     (0..8000_u64)
@@ -171,7 +171,7 @@ fn full_wal_disk_rejects_writes_and_keeps_accepted_ones() {
     let mut sandbox = Sandbox::new();
     let disk = match SmallDisk::mount(&sandbox.path().join("small"), 100) {
         Ok(disk) => disk,
-        Err(reason) => return tools::skip("a full disk below the log", &reason),
+        Err(reason) => return tools::skip("a full disk for the WAL", &reason),
     };
     let wal = sandbox.path().join("small/wal");
     sandbox.set("storage", "wal_dir", &quoted(&wal));
@@ -212,7 +212,7 @@ fn full_data_disk_delays_flush_without_loss() {
         .with("storage", "cache_max_memory_mb", "4");
     let disk = match SmallDisk::mount(&sandbox.path().join("small"), 64) {
         Ok(disk) => disk,
-        Err(reason) => return tools::skip("a full disk below the files", &reason),
+        Err(reason) => return tools::skip("a full disk for the data files", &reason),
     };
     let data = sandbox.path().join("small/data");
     sandbox.set("storage", "data_dir", &quoted(&data));
@@ -228,18 +228,18 @@ fn full_data_disk_delays_flush_without_loss() {
     });
     assert!(
         log.is_some(),
-        "no word of it in the log:\n{}",
+        "the full disk is not logged:\n{}",
         sandbox.log()
     );
     assert!(node.is_running());
     assert_eq!(count(&node), u64::from(accepted) * 1000);
     disk.free_space();
-    wait::until("writes go on", Duration::from_secs(30), || {
+    wait::until("writes are accepted again", Duration::from_secs(30), || {
         let reply = node.client().try_write("db", &batch(accepted)).ok()?;
         (reply.status == 204).then_some(())
     });
     // Space becomes available before the flush that frees it has ended.
-    wait::until("it is well again", Duration::from_secs(10), || {
+    wait::until("the node is healthy again", Duration::from_secs(10), || {
         (node.client().get("/health").status == 200).then_some(())
     });
     assert_eq!(count(&node), u64::from(accepted + 1) * 1000);

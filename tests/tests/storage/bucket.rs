@@ -32,7 +32,7 @@ fn file_name(path: &str) -> String {
     path.rsplit('/').next().unwrap().to_string()
 }
 
-/// A node that uses this bucket.
+/// A sandbox whose node uses this bucket.
 fn s3_sandbox(service: &S3Service) -> Sandbox {
     service
         .configure(Sandbox::new())
@@ -120,7 +120,7 @@ fn check_recovery(service: &S3Service) {
     wait_for_upload(&sandbox, &node, service);
 }
 
-/// Runs a command with the node's configuration, and returns its success and its output.
+/// Runs a command with the node's configuration, and returns whether it succeeded and its output.
 fn run_offline(sandbox: &Sandbox, arguments: &[&str]) -> (bool, String) {
     let mut command = sandbox.command(arguments);
     let output = command.arg("--config").arg(sandbox.write_config()).output();
@@ -188,7 +188,7 @@ fn restore_replaces_only_its_own_bucket() {
     let node = sandbox.start();
     assert_eq!(query_results(&node), backed_up);
 
-    // After the loss of the disk, the backup itself shows whose bucket this is.
+    // After the disk is lost, the backup itself identifies the bucket's owner.
     tools::run(&mut sandbox.command(&["backup", "--to", "new", "--url", node.url()]));
     node.stop();
     wipe(&sandbox);
@@ -216,7 +216,7 @@ fn evicted_files_are_read_from_bucket() {
             .map(|row| format!("m,h=h{} v={row} {}{row:09}", row % 10, day(row % 5)))
             .collect();
         client.write("d", &lines.join("\n"));
-        wait::until("no file is here", TIMEOUT, || {
+        wait::until("all files are evicted", TIMEOUT, || {
             let is_evicted = sandbox.data_files(".parquet").is_empty();
             let evicted_count = sandbox.data_files(".parquet.away").len();
             (is_evicted && evicted_count == 5).then_some(())
@@ -258,7 +258,7 @@ fn s3_outage_blocks_neither_writes_nor_startup() {
     for row in 0..10 {
         node.client().write("d", &format!("m v={row} {row}"));
     }
-    wait::until("the bucket's absence", TIMEOUT, || {
+    wait::until("the S3 outage is reported", TIMEOUT, || {
         let text = health().text();
         text.contains("files are not being mirrored to S3")
             .then_some(())
@@ -302,7 +302,7 @@ fn disk_filled_during_s3_outage_accepts_writes_afterwards() {
         .with("storage.s3", "endpoint", &format!("{:?}", proxy.url()))
         .with("storage.s3", "cache_max_mb", "0")
         .with("storage", "disk_min_free_mb", "16")
-        // Points in memory must have room as long as writes are accepted.
+        // The disk must have space to flush the memtables for as long as writes are accepted.
         .with("storage", "cache_max_memory_mb", "16")
         .with("flush", "wal_size_threshold_mb", "8");
     let _disk = match SmallDisk::mount(&sandbox.path().join("small"), 64) {
@@ -332,7 +332,7 @@ fn disk_filled_during_s3_outage_accepts_writes_afterwards() {
         Some(write()).filter(|reply| reply.status == 503 && reply.text().contains("small/data"))
     });
     proxy.set_outage(false);
-    wait::until("room again", TIMEOUT, || {
+    wait::until("writes are accepted again", TIMEOUT, || {
         (write().status == 204).then_some(())
     });
     wait::until("good health", TIMEOUT, || {

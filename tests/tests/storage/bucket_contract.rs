@@ -77,7 +77,7 @@ fn multipart_upload_and_paginated_listing_work() {
     }
 }
 
-/// On a bad connection, transfers fail more often than a large file can be sent in one go.
+/// On a bad connection, a large file may never get through in a single attempt.
 #[test]
 fn retried_upload_skips_uploaded_parts() {
     let Some(service) = S3Service::moto() else {
@@ -142,7 +142,7 @@ fn wrong_bucket_or_credentials_are_permanent_errors() {
     }
 }
 
-/// Answers a single request like services that deviate from Amazon's.
+/// Serves a single response, imitating a service that deviates from Amazon S3.
 fn nonstandard_service(status: &'static str, body: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

@@ -1,4 +1,4 @@
-//! Kills nodes while their bucket fails like a cloud service, and then reads their files from the bucket.
+//! Kills nodes while their bucket shows the faults of a cloud service, and then reads their files from the bucket.
 //!
 //! `BUCKET_SEEDS=100` sets the number of runs (`make bucket`), `TEST_SEED=7` repeats a single one.
 
@@ -41,7 +41,7 @@ fn expected(points: &Points) -> Vec<[u64; 2]> {
     hosts.into_values().collect()
 }
 
-/// The same values as returned by a node; `None` if it reports an error.
+/// The count and sum of each host as returned by a node; `None` if it reports an error.
 fn query_totals(client: &Client) -> Option<Vec<[u64; 2]>> {
     let query = "SELECT count(v), sum(v) FROM m GROUP BY h";
     let response = client.try_query("d", query).ok()?.json();
@@ -75,7 +75,7 @@ fn wait_for_upload(sandbox: &Sandbox, node: &Node) {
     });
     assert!(
         synced.is_some(),
-        "not all files in the bucket, or others: {last}"
+        "the bucket has missing or extra files: {last}"
     );
 }
 
@@ -148,10 +148,10 @@ fn run_seed(seed: u64) {
     let (requests, failed) = proxy.counts();
     assert!(
         failed > 0 && checked_queries > 0,
-        "TEST_SEED={seed} shows nothing"
+        "TEST_SEED={seed} had no faults or checked no queries"
     );
     eprintln!(
-        "TEST_SEED={seed}: {failed} of {requests} requests failed; {checked_queries} answers meanwhile, all right"
+        "TEST_SEED={seed}: {failed} of {requests} requests failed; {checked_queries} queries checked meanwhile, all correct"
     );
 }
 

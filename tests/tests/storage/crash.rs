@@ -1,5 +1,5 @@
 //! Kills the server with SIGKILL at random times under load. Afterwards, every acknowledged point must exist exactly
-//! once, and no point that was never sent.
+//! once, and every stored point must have been sent.
 //!
 //! `CRASH_ROUNDS` sets the number of rounds. `TEST_SEED` repeats the random choices of a run, but not the interleaving
 //! of its threads.
@@ -22,7 +22,7 @@ const MAX_BATCH_POINTS: u64 = 60;
 const DAYS: u64 = 3;
 const DAY_NS: u64 = 86_400_000_000_000;
 const FIRST_NS: u64 = 1_600_000_000_000_000_000;
-/// The time limit for the moment of the kill.
+/// How long to wait for the condition that triggers the kill.
 const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The time of a point by its number. No two points have the same time.
@@ -208,7 +208,7 @@ fn acknowledged_points_survive_kill_9() {
     node.stop();
     node = sandbox.start();
     check(&node, &ledger);
-    // Files that are still temporary now belong to compactions, which will end.
+    // Files that are still temporary now belong to compactions, which will finish.
     let is_done = || sandbox.data_files(".tmp").is_empty().then_some(());
     wait::until("unfinished files", Duration::from_secs(30), is_done);
 }
@@ -224,20 +224,21 @@ fn newest_wal_file(sandbox: &Sandbox) -> PathBuf {
     };
     logs.into_iter()
         .max_by_key(number)
-        .expect("a *.log in the directory of the log")
+        .expect("a *.log in the WAL directory")
 }
 
 /// Corrupts the end of a file as a power loss could: truncates it or overwrites it with garbage.
 fn tear_tail(path: &PathBuf, random: &mut SplitMixRng) -> String {
-    let length = fs::metadata(path).expect("the log").len();
+    let length = fs::metadata(path).expect("the WAL file").len();
     assert!(length > 0, "{} is empty", path.display());
     let bytes = random.between(1, length.min(20_000));
     let mut file = OpenOptions::new()
         .write(true)
         .open(path)
-        .expect("the log, to damage it");
+        .expect("the WAL file opens");
     if random.between(0, 1) == 0 {
-        file.set_len(length - bytes).expect("the log cut");
+        file.set_len(length - bytes)
+            .expect("the WAL file is truncated");
         format!("cut {bytes} of {length} bytes")
     } else {
         file.seek(SeekFrom::Start(length - bytes))

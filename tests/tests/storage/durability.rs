@@ -78,7 +78,7 @@ fn wal_is_synced_before_write_is_acknowledged() {
     let sandbox = Sandbox::new().with("flush", "interval_secs", "3600");
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
-    let wal = sandbox.wal_dir().canonicalize().expect("the log");
+    let wal = sandbox.wal_dir().canonicalize().expect("the WAL");
     let Some(_strace) = trace(
         "wal_is_synced_before_write_is_acknowledged",
         &sandbox,
@@ -89,7 +89,7 @@ fn wal_is_synced_before_write_is_acknowledged() {
     for round in 0..3 {
         let before = lines(&sandbox).len();
         node.client().write("d", &format!("m v={round}i {round}"));
-        let traced = wait::until("the answer in the trace", TIMEOUT, || {
+        let traced = wait::until("the response in the trace", TIMEOUT, || {
             let lines = lines(&sandbox);
             find(&lines, before, |line| line.contains("HTTP/1.1 204")).map(|index| (lines, index))
         });
@@ -97,10 +97,10 @@ fn wal_is_synced_before_write_is_acknowledged() {
         let request = find(&lines, before, |line| line.contains("POST /write"));
         let request = request.expect("the request in the trace");
         let sync = find(&lines, request, |line| is_sync(line, &wal, ".log"));
-        let sync = sync.unwrap_or_else(|| panic!("no sync of the log:\n{}", lines.join("\n")));
+        let sync = sync.unwrap_or_else(|| panic!("no sync of the WAL:\n{}", lines.join("\n")));
         assert!(
             request < sync && sync < response,
-            "answered before the sync:\n{}",
+            "responded before the sync:\n{}",
             lines[before..].join("\n")
         );
     }
@@ -115,7 +115,7 @@ fn interval_mode_syncs_wal_under_continuous_writes() {
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     let wal = sandbox.wal_dir().canonicalize().expect("the WAL");
-    let Some(_strace) = trace("wal_is_synced_by_interval", &sandbox, &node) else {
+    let Some(_strace) = trace("interval_mode_syncs_wal", &sandbox, &node) else {
         return;
     };
     wait::until("three syncs of the WAL", TIMEOUT, || {
@@ -156,10 +156,7 @@ fn files_and_directories_are_synced_before_catalog_commit() {
         let synced = before
             .filter(|line| is_sync(line, Path::new(&file), ""))
             .count();
-        assert!(
-            synced > 0,
-            "{file} has its name before its content is synced"
-        );
+        assert!(synced > 0, "{file} is renamed before its content is synced");
         let mut directory = Path::new(&file).parent().expect("a directory");
         loop {
             let is_directory_sync = |line: &str| {

@@ -1,5 +1,5 @@
 //! Overloads a node. It must refuse early, stay alive, and keep everything that it accepted. `OVERLOAD_SECONDS` sets
-//! the duration of the first test (3 by default).
+//! the duration of the overload tests (3 by default).
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 
 /// The number of points in a write.
 const POINTS: u64 = 500;
-/// The number of connections that can write at full speed without refusals.
+/// The number of connections that can write at full speed without being rejected.
 const SUSTAINABLE_WRITERS: usize = 4;
-/// The factor by which the load exceeds this.
+/// The factor by which the load exceeds [`SUSTAINABLE_WRITERS`].
 const OVERLOAD_FACTOR: usize = 20;
 /// The memory that a node may use under load, for memtables, bodies and the engine.
 const MAX_RESIDENT_BYTES: u64 = 2 << 30;
@@ -94,9 +94,9 @@ fn overload_is_partly_rejected_without_loss() {
     assert!(rejected > 0);
 }
 
-/// It depends on the machine whether requests are refused.
+/// Whether any requests are rejected depends on the machine.
 #[test]
-#[ignore = "takes all of the machine: OVERLOAD_SECONDS=60, -- --ignored --nocapture"]
+#[ignore = "uses the whole machine: OVERLOAD_SECONDS=60, -- --ignored --nocapture"]
 fn overload_with_default_limits_loses_nothing() {
     overload(&Sandbox::new(), SUSTAINABLE_WRITERS * OVERLOAD_FACTOR);
 }
@@ -130,7 +130,7 @@ fn overload(sandbox: &Sandbox, writers: usize) -> u64 {
     assert!(p99 < Duration::from_millis(100), "{p99:?}");
     assert!(resident < MAX_RESIDENT_BYTES, "{resident}");
     let stored = node.client().rows("db", "SELECT count(v) FROM load");
-    // Refused batches were never started, so nothing of them is stored.
+    // Refused batches were never started, so none of their points are stored.
     assert_eq!(stored[0][1], json!(accepted * POINTS));
     node.stop();
     rejected
@@ -159,7 +159,7 @@ fn idle_connections_and_slow_senders_do_not_stop_service() {
     let mut slow = Vec::new();
     for index in 0..SLOW_SENDERS {
         let mut sender = RawConnection::connect(node.address()).unwrap();
-        // Half of the clients stop within the head, the others within the body.
+        // Half of the clients stop in the middle of the headers, the others in the middle of the body.
         let part = match index % 2 {
             0 => "POST /write?db=db HTTP/1.1\r\nHost: te",
             _ => "POST /write?db=db HTTP/1.1\r\nHost: test\r\nContent-Length: 1000000\r\n\r\nm v=",
@@ -177,7 +177,7 @@ fn idle_connections_and_slow_senders_do_not_stop_service() {
         longest = longest.max(request_start.elapsed());
     }
     eprintln!(
-        "beside {idle_count} idle connections and {SLOW_SENDERS} slow senders: 100 writes in {:?}, the slowest in {longest:?}; {} MiB resident",
+        "with {idle_count} idle connections and {SLOW_SENDERS} slow senders: 100 writes in {:?}, the slowest in {longest:?}; {} MiB resident",
         start.elapsed(),
         node.resident_bytes() >> 20
     );
@@ -358,7 +358,7 @@ fn nearly_full_disk_rejects_writes_until_space_is_freed() {
     assert_eq!(health.status, 503);
     assert!(health.text().contains("read-only"), "{}", health.text());
     disk.free_space();
-    wait::until("room again", Duration::from_secs(10), || {
+    wait::until("writes are accepted again", Duration::from_secs(10), || {
         (write(2).status == 204).then_some(())
     });
     assert_eq!(node.client().get("/health").status, 200);

@@ -85,7 +85,7 @@ fn request_exceeding_grace_period_is_logged_and_abandoned() {
     let mut in_flight = RawConnection::connect(node.address()).unwrap();
     let head = "POST /write?db=db&p=secret HTTP/1.1\r\nHost: test\r\nX-Request-Id: slow-1\r\nContent-Length: 7\r\n\r\nm";
     in_flight.send(head.as_bytes()).unwrap();
-    // The query itself and the one that lists it.
+    // Two requests are in flight: the write, and the request for the metrics.
     wait::until("it runs", REACTION_TIMEOUT, || {
         let metrics = node.client().get("/metrics").text();
         metrics
@@ -96,7 +96,7 @@ fn request_exceeding_grace_period_is_logged_and_abandoned() {
     node.wait_stopped();
     let log = sandbox.log();
     let line = log.lines().find(|line| line.contains("request abandoned"));
-    let line = line.unwrap_or_else(|| panic!("nobody is named:\n{log}"));
+    let line = line.unwrap_or_else(|| panic!("the abandoned request is not logged:\n{log}"));
     for part in ["slow-1", "POST", "/write", "seconds="] {
         assert!(line.contains(part), "{part}: {line}");
     }
@@ -108,7 +108,7 @@ fn sighup_without_certificates_is_harmless() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.signal("HUP");
-    wait::until("the log names it", REACTION_TIMEOUT, || {
+    wait::until("the signal is logged", REACTION_TIMEOUT, || {
         sandbox.log().contains("SIGHUP").then_some(())
     });
     assert_eq!(node.client().get("/ping").status, 204);

@@ -52,7 +52,7 @@ fn wal_frees_disk_space_after_each_flush() {
             largest = largest.max(disk_usage(&sandbox.wal_dir()));
         }
         let wait_for_truncation = |node: &Node| {
-            wait::until("a log that gave its disk back", TIMEOUT, || {
+            wait::until("the WAL frees its disk space", TIMEOUT, || {
                 let bytes = disk_usage(&sandbox.wal_dir());
                 (bytes <= unflushed_bytes(node) + SLACK).then_some(bytes)
             })
@@ -62,7 +62,7 @@ fn wal_frees_disk_space_after_each_flush() {
         node = sandbox.start();
         let after_start = wait_for_truncation(&node);
         eprintln!(
-            "cycle {cycle}: {largest} bytes of log at most, {bytes} after the flush, {after_start} after kill -9, {written} points"
+            "cycle {cycle}: {largest} bytes of WAL at most, {bytes} after the flush, {after_start} after kill -9, {written} points"
         );
         let rows = node.client().rows("d", "SELECT count(n), sum(n) FROM m");
         let sum = written * (written - 1) / 2;
@@ -76,5 +76,5 @@ fn wal_frees_disk_space_after_each_flush() {
     node.stop();
     let _node = sandbox.start();
     let bytes = disk_usage(&sandbox.wal_dir());
-    assert!(bytes < 32 << 20, "{bytes} bytes of log at rest");
+    assert!(bytes < 32 << 20, "{bytes} bytes of WAL at rest");
 }

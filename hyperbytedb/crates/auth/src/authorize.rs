@@ -6,14 +6,16 @@ use observability::secrets::redact_urls_in;
 use super::Identity;
 use super::privileges::{RequiredPrivilege, required_privileges as needs_of};
 
-/// A refusal, with InfluxDB's message.
+/// An authorization failure, with InfluxDB's message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Forbidden {
     /// Nothing is allowed before an admin exists.
     #[error("error authorizing query: create admin user first or disable authentication")]
     NoAdmin,
-    /// The request began before there was an admin.
-    #[error("error authorizing query: an admin user was created meanwhile: log in")]
+    /// The request arrived before the first admin was created.
+    #[error(
+        "error authorizing query: an admin user was created after this request arrived; log in"
+    )]
     AdminCreated,
     #[error(
         "error authorizing query: {user} not authorized to execute statement '{statement}', requires {privilege}"

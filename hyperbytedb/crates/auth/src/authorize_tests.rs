@@ -1,4 +1,4 @@
-//! Tests `authorize` against statements whose required privileges the generator knows.
+//! Tests `authorize` against fixed and generated statements with known required privileges.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -33,7 +33,7 @@ impl Credentials {
     /// header `Authorization` with the scheme Bearer, Token or Basic.
     ///
     /// # Errors
-    /// When there are no credentials in a known form ([`AuthError::Missing`]).
+    /// When there are no credentials in a known format ([`AuthError::Missing`]).
     pub fn from_request(request: &Parts) -> Result<Self, AuthError> {
         parse_query_string(query_string(&request.uri, &request.extensions))
             .or_else(|| parse_header(request.headers.get(AUTHORIZATION)?.to_str().ok()?))

@@ -3,7 +3,7 @@
 /// The messages are InfluxDB's, because clients match them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
-    /// The credentials are missing or have an unknown form.
+    /// The credentials are missing or have an unknown format.
     #[error("unable to parse authentication credentials")]
     Missing,
     #[error("username required")]
@@ -18,7 +18,7 @@ pub enum AuthError {
     Token(String),
     #[error("user not found")]
     UserNotFound,
-    /// Normally the first client may create the admin, but not while another one may exist elsewhere.
+    /// Normally any client may create the first admin, but not while an admin may already exist elsewhere.
     #[error("cannot determine yet whether an admin user exists: {0}; try again")]
     NoAdminYet(String),
     /// Too many password checks are pending.

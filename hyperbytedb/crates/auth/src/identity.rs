@@ -6,7 +6,7 @@ use std::sync::Arc;
 use query::context::DatabaseAccess;
 use storage::{Privilege, Schema, User, Version};
 
-/// A user with the privileges at the time of the request.
+/// A user, with the privileges that they had when the request arrived.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuthenticatedUser {
     pub name: String,
@@ -43,7 +43,7 @@ impl From<&User> for AuthenticatedUser {
 /// The identity for which a request is executed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Identity {
-    /// Authentication is off, or the server itself acts.
+    /// Authentication is off, or the request comes from the server itself.
     Server,
     User(Arc<AuthenticatedUser>),
     /// Users cannot authenticate yet, because there is no admin.
@@ -94,7 +94,7 @@ impl Identity {
         self.has_privilege(database, &[Privilege::Write, Privilege::All])
     }
 
-    /// Returns true if the database may appear in a list.
+    /// Returns true if the database may appear in listings such as `SHOW DATABASES`.
     #[must_use]
     pub fn can_see(&self, database: &str) -> bool {
         self.can_read(database) || self.can_write(database)

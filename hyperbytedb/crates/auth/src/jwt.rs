@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::AuthError;
 
-/// The user in a valid token.
+/// Verifies a token and returns its username.
 ///
 /// # Errors
 /// When the signature is wrong, the expiry is missing or past, or the username is missing. The messages are InfluxDB's.

@@ -1,8 +1,8 @@
 //! Authentication and authorization.
 //!
-//! [`Authenticator`] identifies the user by the credentials of a request, [`privileges`] determines the privileges that a
-//! statement requires, and [`authorize`] compares the two. A [`Permit`] repeats that when the statement runs. No
-//! other code makes access decisions.
+//! [`Authenticator`] identifies the user from the credentials of a request, [`privileges`] determines the privileges
+//! that a statement requires, and [`authorize`] compares the two. A [`Permit`] repeats the check when the statement
+//! runs. No other code makes access decisions.
 //!
 //! No request reaches a service before the authentication layer has recorded its sender. A request without that record
 //! has the identity `Anonymous`, which may do nothing. Queries and writes pass the authorization layer; any other code

@@ -50,7 +50,7 @@ fn is_unambiguous_in_bcrypt(password: &str) -> bool {
     password.len() < BCRYPT_BYTES && !password.contains('\0')
 }
 
-/// Returns true if passwords can be compared with `hash`.
+/// Returns true if `hash` is in a supported format.
 #[must_use]
 pub fn is_hash(hash: &str) -> bool {
     if is_bcrypt(hash) {
@@ -111,8 +111,8 @@ impl Default for PasswordChecker {
 }
 
 impl PasswordChecker {
-    /// Returns true if `password` matches the `hash` of `user`. For an unknown user, `None` takes equally long and
-    /// never matches, so that timing does not reveal which users exist.
+    /// Returns true if `password` matches the `hash` of `user`. For an unknown user, pass `None`: the check takes just
+    /// as long and fails, so that timing does not reveal which users exist.
     ///
     /// # Errors
     /// When too many checks are pending ([`AuthError::Busy`]).
@@ -183,7 +183,7 @@ impl PasswordChecker {
         let Some(entry) = cache.get(user).filter(|entry| entry.hash == hash) else {
             return false;
         };
-        // In constant time.
+        // The comparison takes constant time.
         mac.clone()
             .verify(&entry.mac.clone().finalize_fixed())
             .is_ok()
@@ -194,7 +194,7 @@ impl PasswordChecker {
         if cache.len() >= MAX_CACHED_USERS && !cache.contains_key(user) {
             cache.clear();
         }
-        // Several checks of the same user can run at a time.
+        // Several checks of the same user can run concurrently.
         let entry = cache.get(user).filter(|entry| entry.hash == hash);
         let rehash_started = entry.is_some_and(|entry| entry.rehash_started);
         let new_entry = CachedCheck {
@@ -223,7 +223,7 @@ mod tests {
     #[test]
     fn verifies_influxdb_bcrypt_hashes() {
         let hash = bcrypt::hash("secret", 4).unwrap();
-        // Go's library writes an older name of the same algorithm.
+        // Go's library uses an older prefix for the same algorithm.
         let hash = hash.replace("$2b$", "$2a$");
         assert!(is_hash(&hash) && verify("secret", &hash));
         assert!(!verify("Secret", &hash));

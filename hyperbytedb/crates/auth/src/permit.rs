@@ -2,8 +2,8 @@
 //!
 //! A request is authorized when it arrives, but any time may pass before one of its statements runs: the client can hold
 //! back the body, or read an earlier result slowly. Meanwhile privileges can be revoked, and databases can swap names.
-//! Each statement is therefore authorized again, and the databases behind its names are pinned under the same lock. A
-//! change is applied only if the pins still hold, and rows are sent only if they held after the rows were read.
+//! Each statement is therefore authorized again, and the databases that it names are pinned under the same lock. A
+//! change is applied only if the pins are still valid, and rows are sent only if the pins were valid after the read.
 
 use influxql::ast::Statement;
 use query::error::QueryError;
@@ -19,7 +19,7 @@ use super::{Forbidden, Identity};
 pub struct Permit {
     /// The user with the current privileges.
     pub identity: Identity,
-    /// Empty for admins, who may use whatever a name denotes.
+    /// Empty for admins, who may access any database.
     pub pins: Vec<DatabasePin>,
 }
 
@@ -68,7 +68,7 @@ impl Permit {
         Ok(Self { identity, pins })
     }
 
-    /// Checks that the names still denote the databases that the statement was authorized for.
+    /// Checks that the names still refer to the databases that the statement was authorized for.
     ///
     /// # Errors
     /// When one of them was renamed or dropped.

@@ -11,7 +11,7 @@ pub enum RequiredPrivilege {
     Admin,
     Read(String),
     Write(String),
-    /// Both.
+    /// Both read and write.
     All(String),
 }
 

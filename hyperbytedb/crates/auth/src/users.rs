@@ -8,7 +8,7 @@ use storage::Engine;
 
 use super::{AuthError, AuthenticatedUser, Credentials, Identity, PasswordChecker, jwt};
 
-/// `[auth]`.
+/// The settings of the `[auth]` section.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AuthSettings {
     pub enabled: bool,
@@ -16,7 +16,7 @@ pub struct AuthSettings {
     pub jwt_secret: String,
 }
 
-/// A new hash of a user's password, in place of a weaker one.
+/// A new hash of a user's password, which replaces a weaker one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RehashedPassword {
     pub name: String,
@@ -33,12 +33,12 @@ pub struct Authenticator {
     store_hash: StoreHashFn,
     settings: AuthSettings,
     passwords: PasswordChecker,
-    /// The server itself creates the first admin, not a client.
+    /// True while the server itself is about to create the first admin, so clients must not.
     expects_admin: AtomicBool,
 }
 
 impl Authenticator {
-    /// `store` receives a new hash when a user imported from InfluxDB logs in for the first time.
+    /// `store_hash` receives a new hash when a user imported from InfluxDB logs in for the first time.
     #[must_use]
     pub fn new(
         engine: Arc<Engine>,

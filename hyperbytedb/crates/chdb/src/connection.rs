@@ -1,4 +1,4 @@
-//! A connection to the engine through the C functions of its library: SQL in, Arrow in and out.
+//! A connection to the engine through its C API. Queries are SQL; input tables and results are Arrow data.
 
 use std::ffi::{CStr, CString, c_int};
 use std::ptr::{from_mut, null};
@@ -27,7 +27,7 @@ pub(crate) struct RegisteredTable {
     stream: Box<FFI_ArrowArrayStream>,
 }
 
-/// The engine's result of a query.
+/// The engine's handle to a query result.
 struct QueryResult<'a> {
     connection: &'a Connection,
     handle: Handle,

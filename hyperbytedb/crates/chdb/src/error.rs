@@ -28,7 +28,7 @@ impl From<arrow_schema::ArrowError> for ChdbError {
 }
 
 impl ChdbError {
-    /// Converts the engine's message by its error code.
+    /// Classifies the engine's message by its error code.
     pub(crate) fn from_message(message: String) -> Self {
         if message.contains(TIMEOUT_EXCEEDED) {
             ChdbError::Timeout

@@ -1,6 +1,6 @@
-//! Loads the engine library when the first query needs it. Loading takes 0.1 s and 160 MB of memory, which commands do
-//! not need, nor nodes whose own executor answers all queries. No program is linked with the library, so it can be
-//! built and run without it.
+//! Loads the engine library when the first query needs it. Loading takes 0.1 s and 160 MB of memory, which CLI commands
+//! and nodes that use only the direct reader can avoid. No binary links against the library, so they all build and run
+//! without it.
 
 use std::env::consts::ARCH;
 use std::ffi::{c_char, c_int, c_uint, c_void};
@@ -48,7 +48,7 @@ fn cache_dir() -> PathBuf {
         .join(format!("libchdb/{ENGINE_VERSION}-{ARCH}"))
 }
 
-/// Looks for the library beside the program, as in packages and images, then in the cache.
+/// Looks for the library next to the executable, as in packages and images, then in the cache.
 fn find_library() -> Result<PathBuf, ChdbError> {
     let program = std::env::current_exe().and_then(|program| program.canonicalize());
     let program_dir = program
@@ -65,13 +65,13 @@ fn find_library() -> Result<PathBuf, ChdbError> {
 fn missing_library_message(directory: &Path) -> String {
     let directory = directory.display();
     format!(
-        "its library {LIBRARY_NAME} is neither beside the program nor in {directory}. To get it: mkdir -p '{directory}' && \
+        "its library {LIBRARY_NAME} was not found next to the executable or in {directory}. To install it: mkdir -p '{directory}' && \
          curl -fL https://github.com/chdb-io/chdb-core/releases/download/v{ENGINE_VERSION}/linux-{ARCH}-libchdb.tar.gz | \
          tar -xz -C '{directory}'"
     )
 }
 
-/// Ends the process at once and successfully, if the library is loaded. A normal exit runs the library's destructors,
+/// Exits immediately with status 0 if the library is loaded. A normal exit runs the library's destructors,
 /// which free data that a running query still uses, and the process would die from a signal.
 pub fn exit_if_loaded() {
     // SAFETY: this function of the C library has no preconditions and does not return.

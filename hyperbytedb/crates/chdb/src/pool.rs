@@ -1,4 +1,4 @@
-//! A pool with a fixed number of connections that answer queries.
+//! A pool with a fixed number of connections that run queries.
 
 use std::any::Any;
 use std::io::ErrorKind;
@@ -34,7 +34,7 @@ pub struct Query {
     pub keep_alive: Option<Arc<dyn Any + Send + Sync>>,
 }
 
-/// Connections on threads of their own, which start with the first query.
+/// A pool of connections, each on its own thread. The threads start with the first query.
 pub struct Pool {
     connections: usize,
     scratch_dir: String,
@@ -48,14 +48,14 @@ struct WorkerThreads {
     threads: Vec<JoinHandle<()>>,
 }
 
-/// The current load of a pool.
+/// The counters that track the load of a pool.
 #[derive(Debug, Default)]
 pub(crate) struct PoolLoad {
     pub waiting: AtomicUsize,
     pub busy: AtomicUsize,
 }
 
-/// The load of a pool.
+/// A snapshot of the load of a pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PoolStatus {
     pub connections: usize,
@@ -112,7 +112,7 @@ impl Pool {
         })
     }
 
-    /// Starts the engine unless it is already running. Queries do so, too. It is only tried once.
+    /// Starts the engine unless it is already running. Queries also start it. A failed start is not retried.
     ///
     /// # Errors
     /// When the engine cannot be loaded or does not start.
@@ -187,7 +187,7 @@ impl WorkerThreads {
     }
 }
 
-/// Empties the directory and returns its absolute path, since the engine uses a current directory of its own.
+/// Empties the directory and returns its absolute path, since the engine has its own working directory.
 fn prepare_scratch_dir(scratch_dir: &Path) -> Result<String, ChdbError> {
     let to_start_error =
         |error: std::io::Error| ChdbError::Start(format!("{}: {error}", scratch_dir.display()));

@@ -23,7 +23,7 @@ const STATEMENT_SIZE_SETTINGS: [&str; 3] = [
     "--max_expanded_ast_elements=100000000",
 ];
 
-/// Opens the connection, reports the result, then answers jobs until there are no more senders.
+/// Opens the connection, reports the result, then runs jobs until there are no more senders.
 pub(crate) fn run(
     path: &str,
     ready: &SyncSender<Result<(), ChdbError>>,

@@ -1,4 +1,4 @@
-//! The real engine: limits that stop it, Arrow in and out, errors as values.
+//! Tests the real engine: resource limits, Arrow input and output, and error reporting.
 
 // A test that cannot continue has failed.
 #![allow(clippy::unwrap_used)]
@@ -32,7 +32,7 @@ fn is_loaded() -> bool {
     maps.contains("libchdb.so")
 }
 
-// One test, because there is one engine in a process.
+// This is a single test, because a process can have only one engine.
 #[test]
 fn engine_runs_queries_and_enforces_limits() {
     let scratch = std::env::temp_dir().join(format!("chdb-test-{}", std::process::id()));
@@ -68,7 +68,7 @@ fn check_limits(pool: &Pool) {
     }
 }
 
-/// As long as a query over thousands of files.
+/// Runs a statement that is as long as a query over thousands of files.
 fn check_long_statements(pool: &Pool) {
     let terms = (0..60_000).map(|number| format!("number = {number}"));
     let terms = terms.collect::<Vec<_>>().join(" OR ");
@@ -144,7 +144,7 @@ fn check_errors(pool: &Pool) {
 }
 
 fn check_dropped_reader_cancels_query(pool: &Pool) {
-    // As many as there are connections: a query that kept running would hold one forever.
+    // Starts more queries than there are connections. A query that kept running would block its connection forever.
     for _ in 0..3 {
         let mut batches = pool
             .query(Query {

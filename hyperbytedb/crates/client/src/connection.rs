@@ -1,4 +1,4 @@
-//! The connection of commands to a running node.
+//! The HTTP connection through which commands talk to a running node.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use url::Url;
 use super::server_url::parse_database_url;
 
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
-/// The longest pause within a response.
+/// The maximum wait for the next chunk of a response.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The node that a command connects to, and the credentials.
@@ -87,7 +87,7 @@ pub fn is_access_denied(status: u16) -> bool {
 /// A failed request.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {
-    #[error("{url} does not answer: {message}")]
+    #[error("{url} does not respond: {message}")]
     Unreachable { url: String, message: String },
     /// The request was rejected; holds the node's message.
     #[error("{0}")]
@@ -95,7 +95,7 @@ pub enum ConnectionError {
     /// The data of the nodes differs.
     #[error("{0}")]
     DataMismatch(String),
-    /// The contents of some nodes are unknown.
+    /// Some nodes could not be compared.
     #[error("{0}")]
     NotCompared(String),
 }
@@ -134,7 +134,7 @@ impl HttpSession {
         self.connection.rejection_error(status, message)
     }
 
-    /// Sends a request and waits for the head of the response.
+    /// Sends a request and waits for the response headers.
     ///
     /// # Errors
     /// When the response does not arrive in time.
@@ -157,7 +157,7 @@ impl HttpSession {
         })
     }
 
-    /// Sends a request with custom headers and waits for the head of the response.
+    /// Sends a request with custom headers and waits for the response headers.
     ///
     /// # Errors
     /// When the response does not arrive in time.
@@ -195,8 +195,8 @@ impl HttpSession {
         Ok(response)
     }
 
-    /// Executes the statements in a form and returns the response, which may contain errors. Waits for its head for up
-    /// to `time_limit`.
+    /// Posts a URL-encoded form to `/query` and returns the response body, which may contain errors. Waits up to
+    /// `time_limit` for the response headers.
     ///
     /// # Errors
     /// When the node does not respond in time, or rejects the request.
@@ -220,7 +220,7 @@ impl HttpSession {
     /// Passes the bytes of a response to `on_chunk` as they arrive.
     ///
     /// # Errors
-    /// When the response is incomplete, and the errors of `on_chunk`.
+    /// When the response is incomplete, or `on_chunk` fails.
     pub fn read_body(
         &mut self,
         mut body: Incoming,
@@ -275,7 +275,7 @@ impl HttpSession {
 }
 
 impl Connection {
-    /// A connection without credentials to a node whose certificate is in a file.
+    /// Creates a connection without credentials. `certificate` is the path of a certificate to trust.
     ///
     /// # Errors
     /// When the URL is invalid.
@@ -339,7 +339,7 @@ impl Connection {
     /// Starts a session with the node.
     ///
     /// # Errors
-    /// When this process lacks resources for it, or the password file cannot be read.
+    /// When the async runtime cannot be created, or the password file cannot be read.
     pub fn session(&self) -> Result<HttpSession, ConnectionError> {
         let mut connection = self.clone();
         if let Some(path) = connection.password_file.take() {
@@ -379,7 +379,7 @@ impl Connection {
         Ok(serde_json::from_slice(&response_body).unwrap_or(Value::Null))
     }
 
-    /// The error of a server that does not answer.
+    /// The error for a server that does not respond.
     #[must_use]
     pub fn unreachable_error(&self, message: impl ToString) -> ConnectionError {
         ConnectionError::Unreachable {
@@ -493,6 +493,6 @@ mod tests {
         let authorization = request.headers()[AUTHORIZATION].to_str().unwrap();
         assert_eq!(authorization, format!("Basic {credentials}"));
         let message = connection.unreachable_error("gone").to_string();
-        assert_eq!(message, "http://proxy/influx/ does not answer: gone");
+        assert_eq!(message, "http://proxy/influx/ does not respond: gone");
     }
 }

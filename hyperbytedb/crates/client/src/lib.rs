@@ -1,4 +1,4 @@
-//! The basis of all subcommands: a connection to a node or an InfluxDB, terminal output and exit statuses.
+//! Code shared by all subcommands: a connection to a node or an InfluxDB, terminal output and exit statuses.
 
 pub mod connection;
 pub mod influx_login;

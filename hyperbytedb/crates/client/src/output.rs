@@ -19,19 +19,19 @@ pub type CommandError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The exit status for an invalid configuration, the same as for an invalid command line.
 pub const EXIT_MISCONFIGURED: u8 = 2;
-/// The exit status when only a part succeeded.
+/// The exit status when a command succeeded only in part.
 pub const EXIT_PARTIAL: u8 = 3;
 /// The exit status when the node could not be reached.
 pub const EXIT_UNREACHABLE: u8 = 4;
 /// The exit status when nodes hold different data.
 pub const EXIT_DATA_MISMATCH: u8 = 5;
 
-/// An error after which a part of the work is done.
+/// The error of a command that completed only part of its work.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct PartialFailure(pub String);
 
-/// Prints a text. Control characters that could manipulate a terminal are neutralised.
+/// Prints text. On a terminal, control characters are escaped.
 pub fn print(text: &str) {
     print_raw(&if std::io::stdout().is_terminal() {
         escape_multiline(text)
@@ -40,7 +40,7 @@ pub fn print(text: &str) {
     });
 }
 
-/// Prints a text that contains its own colour codes.
+/// Prints text without escaping, so that its colour codes take effect.
 pub fn print_raw(text: &str) {
     // A closed pipe is not an error.
     let _ignored = std::io::stdout().write_all(text.as_bytes());
@@ -68,18 +68,18 @@ fn escape_controls(text: &str, is_allowed: impl Fn(char) -> bool) -> Cow<'_, str
     out.into()
 }
 
-/// Keeps line breaks, but neutralises everything else that would manipulate a terminal.
+/// Keeps line breaks, but escapes everything else that would manipulate a terminal.
 fn escape_multiline(text: &str) -> Cow<'_, str> {
     escape_controls(text, |character| matches!(character, '\n' | '\t'))
 }
 
-/// Makes a text safe to print within a line, because users choose names and values.
+/// Escapes all control characters, including line breaks, in user-supplied names and values.
 #[must_use]
 pub fn escape_line(text: &str) -> Cow<'_, str> {
     escape_controls(text, |_| false)
 }
 
-/// Prints a text and, on a terminal, replaces the whole screen with it. Returns false if the reader is gone.
+/// Prints text and, on a terminal, replaces the whole screen with it. Returns false if the pipe is closed.
 #[must_use]
 pub fn redraw(text: &str) -> bool {
     let mut out = std::io::stdout();
@@ -142,7 +142,7 @@ pub fn report_outcome(outcome: Result<(), impl Into<CommandError>>) -> ExitCode 
     }
 }
 
-/// Formats a value for people.
+/// Formats a value for display.
 #[must_use]
 pub fn format_value(value: &Value) -> String {
     match value {
@@ -194,7 +194,7 @@ pub fn truncate_lines(text: &str, width: usize) -> String {
     out
 }
 
-/// Formats a size for people.
+/// Formats a size for display.
 pub fn format_bytes(count: u64) -> String {
     let mut size = count as f64;
     let mut units = ["B", "KiB", "MiB", "GiB", "TiB"].into_iter();
@@ -219,7 +219,7 @@ pub fn format_count(number: u64, noun: &str) -> String {
     }
 }
 
-/// Formats a time in nanoseconds since 1970 for people.
+/// Formats a time in nanoseconds since 1970 for display.
 pub fn format_time(nanoseconds: i64) -> String {
     match nanoseconds {
         ..=TIME_MIN => "the beginning".to_string(),

@@ -11,7 +11,7 @@ use super::connection::{ConnectionError, HttpSession, is_access_denied};
 
 /// How long the node may take for one write.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(120);
-/// The number of attempts for a request that gets no response, or is told to retry.
+/// The number of attempts for a request that gets no response, or a 503.
 const MAX_ATTEMPTS: u32 = 60;
 
 /// The response to a write.
@@ -26,7 +26,7 @@ pub struct WriteResponse {
 /// reason for a delay.
 ///
 /// # Errors
-/// When the node does not answer for a minute, or denies access.
+/// When the node does not respond for a minute, or denies access.
 pub fn write_with_retry(
     session: &mut HttpSession,
     path: &str,

@@ -18,7 +18,7 @@ pub struct ResultRow {
 }
 
 impl ResultRow {
-    /// A text; empty if the column is missing, as some are in older versions.
+    /// A string value; empty if the column is missing, as some are in older versions.
     pub fn text(&self, column: &str) -> &str {
         let cell = self.cells.get(column);
         cell.and_then(Value::as_str).unwrap_or_default()
@@ -33,7 +33,7 @@ impl ResultRow {
         self.cells.get(column) == Some(&Value::Bool(true))
     }
 
-    /// The texts of a list.
+    /// The strings in a list value.
     pub fn texts(&self, column: &str) -> Vec<String> {
         let cell = self.cells.get(column).and_then(Value::as_array);
         let texts = cell.into_iter().flatten().filter_map(Value::as_str);

@@ -8,10 +8,10 @@ use url::{ParseError, Url};
 const DATABASE_PORT: u16 = 8086;
 const GRAFANA_PORT: u16 = 3000;
 
-/// A text that names no server. The message does not quote it, because it may contain a password.
+/// An invalid server URL. The message does not quote the input, because it may contain a password.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ServerUrlError {
-    #[error("{0}; write http://HOST:PORT, HOST:PORT or HOST")]
+    #[error("{0}; expected http://HOST:PORT, HOST:PORT or HOST")]
     Invalid(#[from] ParseError),
     #[error("a port needs a host, as in localhost:8086")]
     PortWithoutHost,
@@ -33,7 +33,7 @@ pub fn parse_grafana_url(text: &str) -> Result<Url, ServerUrlError> {
     parse(text, GRAFANA_PORT)
 }
 
-/// Returns true if a text without a scheme names a port, as `host:8086` does.
+/// Returns true if an address without a scheme includes a port, as `host:8086` does.
 #[must_use]
 pub fn has_port(text: &str) -> bool {
     // With `http`, the parser would drop port 80.
@@ -48,7 +48,7 @@ fn parse(text: &str, default_port: u16) -> Result<Url, ServerUrlError> {
     if is_http || text.contains("://") {
         return Ok(text.parse()?);
     }
-    // The parser would take the first directory of a path for the host, and a number for an IPv4 address.
+    // The parser would mistake the first directory of a path for the host, and a number for an IPv4 address.
     if text.is_empty() || text.starts_with(['/', '\\', '.']) {
         return Err(ParseError::EmptyHost.into());
     }

@@ -30,9 +30,9 @@ use super::rate_limit::RateLimit;
 use super::store::FileStore;
 use crate::synced_file::SyncingFile;
 
-/// The node may first have to flush all of its memory to files.
+/// The node may first have to flush all of its memtables.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
-/// The time until the first byte of a file arrives.
+/// The timeout for the first byte of a file.
 const FILE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of concurrent copies. One file can arrive while the disk or bucket stores another.
 const CONCURRENT_COPIES: usize = 4;
@@ -112,7 +112,7 @@ fn create_backup(command: &BackupCommand, store: &FileStore) -> Result<(), Comma
     let body = session.check_status(response)?;
     let backup: StartedBackup = serde_json::from_slice(&session.read_to_end(body)?)?;
     backup.manifest.validate()?;
-    // If this fails, copying gets its normal share of the processors, which is harmless.
+    // If this fails, copying gets its normal share of CPU time, which is harmless.
     let _ignored = rustix::process::nice(NICENESS);
     let result = copy_missing_files(command, &backup, store)
         .and_then(|copied| Ok((copied, write_manifest(store, &backup.manifest)?)));
@@ -205,7 +205,7 @@ fn copy_missing_files(
     Ok((missing.len() as u64, bytes_missing))
 }
 
-/// Downloads a file from a node to a path and verifies it. Always returns true.
+/// Downloads a file from a node to a path and verifies it. Always returns true, so that the store keeps the file.
 fn download_file(
     session: &mut HttpSession,
     id: &str,
@@ -240,7 +240,7 @@ fn download_file(
     Ok(true)
 }
 
-/// Checks the copy of a file, which has the given name in a directory. Returns a description of any corruption.
+/// Verifies the copy of `file` that is stored as `name` in `directory`. Returns a description of any corruption.
 pub fn find_corruption(
     directory: &Path,
     name: &str,

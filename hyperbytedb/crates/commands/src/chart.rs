@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-/// The maximum number of lines that remain distinguishable.
+/// The maximum number of lines that can still be told apart in a chart.
 pub const MAX_CHART_LINES: usize = 8;
 
 /// A line with its name and its points, sorted by time.
@@ -64,7 +64,7 @@ pub fn draw(lines: &[ChartLine], (width, height): (u16, u16), is_coloured: bool)
     text
 }
 
-/// The legend to the right of the first rows, if there is room: names and their colours.
+/// The names and colours for the legend in the top right corner; empty if they do not fit.
 fn legend_entries<'a>(lines: &'a [ChartLine], canvas: &Canvas) -> Vec<(&'a str, u8)> {
     let widest = lines.iter().map(|line| line.name.chars().count()).max();
     if lines.len() <= canvas.height / 2 && widest.unwrap_or_default() <= canvas.width / 2 {

@@ -1,4 +1,4 @@
-//! `hyperbytedb config check`: tests in advance whether a start would succeed.
+//! `hyperbytedb config check`: checks whether the node would be able to start.
 
 use std::fs::Metadata;
 use std::io::Write;
@@ -59,7 +59,7 @@ pub fn find_problems(config: &Config, offline: bool) -> Vec<String> {
 /// often belong to another user.
 ///
 /// # Errors
-/// When it may not. The message contains the key, the owner of the directory, and a remedy.
+/// When a directory is not writable. The message contains the key, the owner of the directory, and a remedy.
 pub fn check_write_access(config: &Config) -> Result<(), String> {
     let storage = &config.storage;
     for (key, directory) in [

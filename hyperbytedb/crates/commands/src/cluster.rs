@@ -9,11 +9,11 @@ use client::output::{format_table, format_value, print, redraw};
 use hyper::Method;
 use serde_json::{Value, json};
 
-/// Longer than the nodes' own timeouts for each other.
+/// Longer than the timeouts of requests between nodes.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The nodes may have to read all their files.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(600);
-/// The pause between two comparisons.
+/// The delay between two comparisons.
 const COMPARE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Show the state of a cluster, or change its members
@@ -72,7 +72,7 @@ pub fn run(command: &ClusterCommand) -> Result<(), ConnectionError> {
     else {
         return execute(command).map(|text| print(&text));
     };
-    // Errors are printed, too, since a user may be watching for a node that stops answering.
+    // Errors are printed, too, since a user may be watching for a node that stops responding.
     while redraw(&execute(command).unwrap_or_else(|error| format!("{error}\n"))) {
         std::thread::sleep(Duration::from_secs(seconds.max(1)));
     }
@@ -181,12 +181,12 @@ fn all_equal(comparison: &Value) -> bool {
         && peers(comparison).all(|peer| peer["state"] == "equal" && peer["busy_hours"] == 0)
 }
 
-/// Returns true if the contents of every node are known.
+/// Returns true if every peer was compared without an error.
 fn all_compared(comparison: &Value) -> bool {
     peers(comparison).all(|peer| peer["error"].as_str().unwrap_or_default().is_empty())
 }
 
-/// The nodes that are still copying data from others and answer no queries.
+/// The nodes that are still copying data from others and do not serve queries yet.
 fn syncing_nodes(metrics: &Value) -> Vec<String> {
     let local = (&metrics["state"], &metrics["node_addr"]);
     let peers = metrics["peers"].as_array().into_iter().flatten();
@@ -213,14 +213,14 @@ fn format_differences(comparison: &Value) -> String {
             }
             (_, Some(busy @ 1..)) => writeln!(
                 text,
-                "{addr}: {state}, excluding {busy} hours that receive writes"
+                "{addr}: {state}, excluding {busy} hours with ongoing writes"
             ),
             _ => writeln!(text, "{addr}: {state}"),
         };
         for day in peer["differing"].as_array().into_iter().flatten() {
             let _written = writeln!(
                 text,
-                "  {} of {}.{}.{}: {} values here, {} there",
+                "  {} of {}.{}.{}: {} values on this node, {} on the peer",
                 format_value(&day["day"]),
                 format_value(&day["database"]),
                 format_value(&day["policy"]),
@@ -251,7 +251,7 @@ fn format_status(status: &Value) -> String {
         vec![
             format_value(&metrics["node_id"]),
             format_value(&metrics["node_addr"]),
-            format!("{} (asked)", format_value(&metrics["state"])),
+            format!("{} (local)", format_value(&metrics["state"])),
             "-".to_string(),
             "-".to_string(),
             "-".to_string(),
@@ -294,8 +294,8 @@ mod tests {
         };
         assert!(all_equal(&peer("equal", 0, "")));
         assert!(!all_equal(&peer("equal", 1, "")));
-        assert!(!all_equal(&peer("unknown", 0, "away")));
-        assert!(!all_compared(&peer("unknown", 0, "away")));
+        assert!(!all_equal(&peer("unknown", 0, "unreachable")));
+        assert!(!all_compared(&peer("unknown", 0, "unreachable")));
         let mut initial_sync = peer("equal", 0, "");
         initial_sync["syncing"] =
             syncing_nodes(&json!({ "state": "syncing", "node_addr": "a:1" })).into();
@@ -304,8 +304,8 @@ mod tests {
         let text = format_differences(&peer("differs", 2, ""));
         assert_eq!(
             text,
-            "b:1: differs, excluding 2 hours that receive writes\n  \
-             2026-01-02 of d.p.m: 1 values here, 2 there\n"
+            "b:1: differs, excluding 2 hours with ongoing writes\n  \
+             2026-01-02 of d.p.m: 1 values on this node, 2 on the peer\n"
         );
     }
 
@@ -323,7 +323,7 @@ mod tests {
         assert_eq!(
             format_status(&status),
             "node  address  state           behind  seconds  hinted  clock, ms\n\
-             1     a:1      active (asked)  -       -        -       0\n\
+             1     a:1      active (local)  -       -        -       0\n\
              2     b:1      disconnected    7       1.3      99      3\n\
              a:1 is the leader\n! clock: wrong\n"
         );

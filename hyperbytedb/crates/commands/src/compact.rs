@@ -1,4 +1,4 @@
-//! `hyperbytedb compact`: tells a running node to compact its files.
+//! `hyperbytedb compact`: starts a compaction on a running node.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -80,7 +80,7 @@ fn format_summary(response: &Value, is_done: bool) -> String {
         format!("compaction complete: {files}\n")
     } else {
         format!(
-            "compacting {files}, which will leave about {} fewer\n",
+            "compacting {files}, which will reduce their number by about {}\n",
             sum("debt_files")
         )
     }

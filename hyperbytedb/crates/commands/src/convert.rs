@@ -21,7 +21,7 @@ pub fn run(file: &Path, out: Option<&Path>) -> ExitCode {
                 warn(&format!("no effect here: {key}"));
             }
             for key in &converted.unsupported {
-                warn(&format!("NO MATCH: {key}"));
+                warn(&format!("UNSUPPORTED: {key}"));
             }
             if converted.unsupported.is_empty() {
                 ExitCode::SUCCESS

@@ -1,4 +1,4 @@
-//! `hyperbytedb doctor`: sends the same queries to an InfluxDB and to a node, and says whether clients can switch.
+//! `hyperbytedb doctor`: sends the same queries to an InfluxDB and to a node, and reports whether clients can switch.
 
 mod adapters;
 mod directory;
@@ -116,7 +116,7 @@ impl DoctorCommand {
         {
             let url = node.redacted_url();
             return Err(format!(
-                "{url} is both InfluxDB and the node; give the node's URL with --to"
+                "{url} is the URL of both InfluxDB and the node; specify the node's URL with --to"
             )
             .into());
         }

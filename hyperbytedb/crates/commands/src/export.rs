@@ -18,7 +18,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use hyper::Method;
 
-/// The node first flushes its memory to files.
+/// The node first flushes its memtables.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Export the points of a database as line protocol or Parquet.
@@ -84,7 +84,7 @@ pub fn run(command: &ExportCommand, config: Option<&Path>) -> ExitCode {
 }
 
 impl ExportCommand {
-    /// The path of the request for the selection.
+    /// The request path, with the filters as query parameters.
     fn request_path(&self) -> String {
         let mut path = format!("/api/v1/export?db={}", encode_parameter(&self.database));
         for (name, value) in [

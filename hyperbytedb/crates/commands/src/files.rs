@@ -120,13 +120,13 @@ pub fn run(command: &FilesCommand) -> ExitCode {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct TimeBounds {
     first: Option<i64>,
-    /// Inclusive, but without the nanoseconds after it.
+    /// Inclusive. Later nanoseconds within the same microsecond are excluded.
     last: Option<i64>,
     /// Exclusive.
     until: Option<i64>,
 }
 
-/// The columns that some of the files lack.
+/// The columns that are missing from some of the files.
 fn optional_columns(listing: &Value) -> impl Iterator<Item = &Value> {
     let columns = listing["columns"].as_array().into_iter().flatten();
     columns.filter(|column| column["optional"] == true)
@@ -150,8 +150,8 @@ fn find_case_conflict(listing: &Value) -> Option<(&str, &str)> {
     })
 }
 
-/// The code that gives a tag the value `''` in the rows of files without its column, as other files do for series
-/// without the tag. It follows `SELECT *`, or the Python expression.
+/// Generates code that fills a tag column with `''` in files that lack the column, to match how other files store an
+/// absent tag. The code is appended to `SELECT *` or to the Python expression.
 fn fill_missing_tags(listing: &Value, format: FilesFormat) -> String {
     let tags = optional_columns(listing).filter(|column| column["tag"].is_string());
     let names = tags.filter_map(|column| column["column"].as_str());

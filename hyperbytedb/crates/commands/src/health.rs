@@ -37,7 +37,7 @@ pub fn run(command: &HealthCommand, config: &Config) -> ExitCode {
 #[must_use]
 pub fn local_endpoint(config: &Config) -> (String, Option<String>) {
     let server = &config.server;
-    // A listener on all addresses also listens on this one.
+    // A listener on all addresses is also reachable on the loopback address.
     let host = match server.bind_address.as_str() {
         "0.0.0.0" | "::" => "127.0.0.1".to_string(),
         address if address.contains(':') => format!("[{address}]"),

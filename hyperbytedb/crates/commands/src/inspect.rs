@@ -233,13 +233,13 @@ fn format_catalog(catalog: &CatalogReport) -> String {
 
 fn format_policy(policy: &PolicyReport, text: &mut String) {
     let retention = match policy.duration_ns {
-        0 => "for ever".to_string(),
+        0 => "forever".to_string(),
         duration => format_duration(duration),
     };
     let usage = &policy.usage;
     line!(
         text,
-        "  policy {}{}, kept {retention}: {}, {}, {}",
+        "  policy {}{}, retained {retention}: {}, {}, {}",
         policy.name,
         if policy.is_default { " (default)" } else { "" },
         format_count(usage.files, "file"),
@@ -356,11 +356,11 @@ fn format_orphans(orphans: &OrphanReport) -> String {
         line!(text, "orphan: {path}");
     }
     for path in &orphans.renamed {
-        line!(text, "set aside: {path}");
+        line!(text, "renamed orphan: {path}");
     }
     line!(
         text,
-        "missing: {}; not in the catalog: {} ({}); set aside for three days: {}; too recent to classify: {}",
+        "missing: {}; not in the catalog: {} ({}); renamed orphans, retained for three days: {}; too recent to classify: {}",
         orphans.missing.len(),
         orphans.orphans.len(),
         format_bytes(orphans.bytes),

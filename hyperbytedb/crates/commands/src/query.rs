@@ -190,7 +190,7 @@ fn format_results(document: &Value, output: OutputFormat) -> String {
             {
                 quote_csv(&format!("'{text}"))
             }
-            // Quotes tell these strings from null.
+            // Quotes distinguish these strings from null.
             (OutputFormat::Csv, Value::String(text)) if text.is_empty() || text == "-" => {
                 format!("\"{text}\"")
             }

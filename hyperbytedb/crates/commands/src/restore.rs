@@ -1,4 +1,4 @@
-//! `hyperbytedb restore` and `recover`: restore nodes and databases from copies.
+//! `hyperbytedb restore` and `recover`: restore nodes and databases from backups, buckets or data files.
 
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read};
@@ -131,7 +131,7 @@ pub fn run(command: &RestoreCommand, config: &Config) -> ExitCode {
     })
 }
 
-/// The backup with the given name, or the newest one that contains the selection.
+/// The backup with the given name, or the newest one for which `is_candidate` returns true.
 fn select_backup(
     command: &RestoreCommand,
     store: &FileStore,
@@ -176,7 +176,7 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
         Some(bucket) => check_bucket(bucket, &config, &manifest, command.force)?,
         None => None,
     };
-    // Nothing of the node is removed before the whole backup has arrived intact.
+    // None of the node's data is removed until the whole backup has arrived intact.
     let staging_dir = config.data_dir.join(STAGING_DIR);
     if staging_dir.exists() {
         fs::remove_dir_all(&staging_dir)?;
@@ -199,8 +199,8 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     Ok(())
 }
 
-/// Checks that the restored node will be able to use its bucket. With `force`, returns the databases whose bucket it
-/// may take over: the one that it replaces, and the one that the backup was taken from.
+/// Checks that the restored node will be able to use its bucket. With `force`, returns the nodes whose bucket it may
+/// take over: the one that it replaces, and the one that the backup was taken from.
 fn check_bucket(
     bucket: &MirrorSettings,
     config: &EngineConfig,
@@ -220,7 +220,7 @@ fn check_bucket(
         Err(MirrorError::OwnedByOther { location }) if !force => {
             let advice =
                 "set another storage.s3.prefix, or use --force to replace them with the backup";
-            return Err(format!("{location} holds the files of a node: {advice}").into());
+            return Err(format!("{location} already contains a node's files: {advice}").into());
         }
         Err(error) if error.is_permanent() => return Err(error.into()),
         // A restore must be possible while the bucket is down.
@@ -439,7 +439,7 @@ impl Read for ChunkReader {
     }
 }
 
-/// Runs `command`.
+/// Runs `hyperbytedb recover`.
 #[must_use]
 pub fn command(command: &RecoverCommand, config: &Config) -> ExitCode {
     report_outcome(match command.from.as_str() {
@@ -454,7 +454,7 @@ fn recover_bucket(config: &Config, force: bool) -> Result<(), CommandError> {
     let engine = config.engine();
     let runtime = tokio::runtime::Runtime::new()?;
     let remote = runtime.block_on(mirror::find_mirrored_node(&settings))?;
-    // Nothing of the node is removed before the bucket was found to hold a node.
+    // No local data is removed until the bucket is known to contain a mirrored node.
     let _lock = DirectoryLock::acquire(&engine)?;
     check_empty(&engine, force)?;
     clear_directories(&engine)?;

@@ -1,4 +1,4 @@
-//! The storage location of copies: a directory, or a bucket (`s3://bucket/prefix`).
+//! Where backups and exports are stored: a directory, or a bucket (`s3://bucket/prefix`).
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -92,7 +92,7 @@ impl FileStore {
         }
     }
 
-    /// Removes the partial files with this name that killed processes left below a prefix as for [`FileStore::list`].
+    /// Removes partial files with this name that killed processes left below `prefix` (see [`FileStore::list`]).
     ///
     /// # Errors
     /// When the files cannot be listed or removed.

@@ -42,7 +42,7 @@ impl SyncingFile {
         })
     }
 
-    /// Ends the file. The caller must still sync its last part.
+    /// Stops the background syncs. The caller must still sync the last part of the file.
     ///
     /// # Errors
     /// When an earlier part could not be synced.
@@ -57,7 +57,7 @@ impl Write for SyncingFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.file.write(bytes)?;
         self.unsynced_bytes += written;
-        // If a sync is still running, a later write asks again.
+        // If a sync is still running, a later write requests the next one.
         if self.unsynced_bytes >= SYNC_BYTES && self.sync_trigger.try_send(()).is_ok() {
             self.unsynced_bytes = 0;
         }

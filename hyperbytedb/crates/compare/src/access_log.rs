@@ -13,7 +13,7 @@ use crate::request::Request;
 use crate::skipped::SkippedInput;
 
 const MAX_LINE_BYTES: u64 = 1 << 20;
-/// The number of distinct queries that are kept.
+/// The maximum number of distinct queries that are retained.
 const MAX_QUERIES: usize = 10_000;
 
 /// The method, the parameters and the end of a request to `/query` or to Flux's `/api/v2/query`.
@@ -26,19 +26,19 @@ static DOCTOR_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
 
 #[derive(Debug, Clone, Default)]
 pub struct AccessLog {
-    /// The most frequent first.
+    /// Sorted by frequency, highest first.
     pub queries: Vec<LoggedQuery>,
-    /// Requests that read, or may read, and cannot be replayed; one entry for each reason.
+    /// Possible read requests that cannot be replayed; one entry for each reason.
     pub skipped: Vec<SkippedInput>,
     /// The number of requests with statements that change something.
     pub write_count: u64,
 }
 
-/// The newest of the logged queries that differ only in their literals, without credentials.
+/// A group of logged queries that differ only in their literals, represented by the newest one without credentials.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LoggedQuery {
     pub request: Request,
-    /// The number of those queries.
+    /// The number of queries in the group.
     pub count: u64,
 }
 

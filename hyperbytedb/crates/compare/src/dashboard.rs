@@ -9,7 +9,7 @@
 //! | `schema_v2.rs` | converts dashboard schema v2 to the classic model |
 //! | `panel.rs`, `builder.rs` | the queries of a panel, raw or from the query editor |
 //! | `variables.rs` | the options of a variable, and which of them are selected |
-//! | `scope.rs`, `date.rs`, `interval.rs` | interpolation of variables, including Grafana's own |
+//! | `scope.rs`, `date.rs`, `interval.rs` | interpolation of variables, including Grafana's built-in ones |
 
 mod builder;
 mod date;
@@ -41,7 +41,7 @@ pub struct Dashboards {
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Dashboard {
-    /// The title, after the folder if there is one.
+    /// The title, prefixed with the folder if there is one.
     pub title: String,
     /// Each variable comes after those that it refers to.
     pub variables: Vec<Variable>,
@@ -132,7 +132,7 @@ impl Dashboards {
             .collect()
     }
 
-    /// The panels of a dashboard, with library panels in the place of the references to them.
+    /// The panels of a dashboard, with references to library panels resolved.
     #[must_use]
     pub fn panels(&self, dashboard: &Dashboard) -> Vec<Panel> {
         let resolve = |panel: &Panel| match &panel.library_uid {
@@ -168,7 +168,7 @@ impl Dashboard {
         }
     }
 
-    /// Grafana's own variables for a time range in milliseconds.
+    /// Grafana's built-in variables for a time range in milliseconds.
     #[must_use]
     pub fn scope(&self, from: i64, to: i64) -> VariableScope {
         VariableScope::new(from, to, &self.timezone, &self.filters)

@@ -1,4 +1,4 @@
-//! The content of a reply, parsed to one form whatever its format.
+//! Parses response bodies of any format into one representation.
 
 mod csv;
 mod msgpack;
@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::request::Reply;
 
-/// The contents of a reply.
+/// The contents of a response.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ResponseBody {
     Empty,
@@ -18,7 +18,7 @@ pub enum ResponseBody {
     Results(Vec<StatementResult>),
     /// The error of the whole request.
     Error(String),
-    /// JSON of another form.
+    /// Any other JSON.
     Json(Value),
     /// Everything else. Compressed bytes are decompressed, since equal data can compress differently.
     Bytes(Vec<u8>),
@@ -59,7 +59,7 @@ struct ResponseChunk {
 }
 
 impl ResponseBody {
-    /// Parses the body of a reply. An unparsable body is returned as bytes.
+    /// Parses the body of a response. An unparsable body is returned as bytes.
     #[must_use]
     pub fn parse(reply: &Reply) -> Self {
         let body = &reply.body;
@@ -125,7 +125,7 @@ impl StatementResult {
     }
 }
 
-/// One document, or one per line.
+/// Parses a single JSON document, or one per line.
 fn parse_json_chunks(body: &[u8]) -> Option<Vec<Value>> {
     let chunks = serde_json::Deserializer::from_slice(body).into_iter();
     chunks.collect::<Result<Vec<Value>, _>>().ok()

@@ -52,14 +52,14 @@ pub const SCRATCH_PREFIX: &str = "_doctor_";
 
 /// One of the two servers.
 pub trait Server {
-    /// Sends a request and reads the whole reply.
+    /// Sends a request and reads the whole response.
     ///
     /// # Errors
-    /// When there is no reply in time, or one above [`MAX_RESPONSE_BYTES`].
+    /// When the response times out, or is larger than [`MAX_RESPONSE_BYTES`].
     fn send(&mut self, request: &Request) -> Result<Reply, RequestFailure>;
 }
 
-/// The reason why there is no reply to compare.
+/// The reason why there is no response to compare.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum RequestFailure {
     /// After several of these in a row, the server is considered unreachable.
@@ -216,7 +216,7 @@ struct Examination<'a> {
     servers: ServerPair<'a>,
     /// The time at which all queries for points end.
     cutoff: i64,
-    /// Of the old server, or of the new one if there is no other.
+    /// The schema of the old server, or of the new one if there is no old server.
     schema: Schema,
     clocks_agree: bool,
     findings: Vec<Finding>,

@@ -4,7 +4,7 @@ use influxql::ast::{BinaryOp, Expr, SelectStatement, Source, Statement};
 use influxql::{ensure_stack, find_zone, parse_query, reduce, split_condition};
 
 /// Replaces `now()` in the conditions of statements, and bounds each `SELECT` that would include newer points. `None`
-/// if nothing has to change, or if the text cannot be parsed: then it is best sent as it is.
+/// if nothing has to change, or if the text cannot be parsed, in which case it should be sent unchanged.
 #[must_use]
 pub fn with_cutoff(text: &str, cutoff: i64) -> Option<String> {
     let mut query = parse_query(text).ok()?;
@@ -12,7 +12,7 @@ pub fn with_cutoff(text: &str, cutoff: i64) -> Option<String> {
     for statement in &mut query.statements {
         is_changed |= match statement {
             Statement::Select(select) => {
-                // Bounded first: InfluxDB ends a `SELECT` without a bound at now(), too.
+                // Add the bound first, because InfluxDB implicitly ends an unbounded `SELECT` at now().
                 add_upper_bound(select, cutoff) | replace_now_in_select(select, cutoff)
             }
             Statement::ShowSeries(show) | Statement::ShowFieldKeys(show) => {

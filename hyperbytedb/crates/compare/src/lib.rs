@@ -4,7 +4,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `verdict.rs` | compares two replies: `document` parses them, `table.rs` matches rows, `number.rs` cells |
+//! | `verdict.rs` | compares two responses: `document` parses them, `table.rs` matches rows, `number.rs` cells |
 //! | `difference.rs`, `rules` | one difference; which ones are harmless, and why |
 //! | `probe.rs` | the requests of clients, from the tables in `probes/` |
 //! | `dashboard`, `access_log.rs` | the queries of dashboards and of an access log |

@@ -1,8 +1,8 @@
-//! When two values are equal.
+//! Compares values, with a tolerance for floats.
 
 use serde_json::{Number, Value};
 
-/// The number of floats that may lie between two sums of the same values in another order.
+/// The tolerance in units in the last place (ULPs), which allows for summing the same values in a different order.
 const MAX_ULPS: u64 = 4;
 /// The largest relative difference at which floats count as equal.
 const RELATIVE_TOLERANCE: f64 = 1e-9;

@@ -103,12 +103,12 @@ pub struct Probe {
     #[serde(default)]
     #[serde(rename = "meaning")]
     pub impact: String,
-    /// The advice for that case.
+    /// The advice to print if the responses differ.
     #[serde(default)]
     pub advice: String,
 }
 
-/// A probe's requirements of the servers.
+/// What a probe requires from the servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Requirement {
@@ -121,7 +121,7 @@ pub enum Requirement {
     Clock,
 }
 
-/// A client's requirements of a response, when there is no other server to compare with.
+/// The response that a client expects. Used when there is no other server to compare with.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Expectation {
@@ -151,7 +151,7 @@ fn get() -> String {
 /// Reads the tables of all clients.
 ///
 /// # Errors
-/// When one is faulty, which a test rules out.
+/// When a table is invalid, which a test rules out.
 pub fn load_clients() -> Result<Vec<ClientProfile>, toml::de::Error> {
     let parse = |(id, text): (&'static str, &str)| {
         let mut client: ClientProfile = toml::from_str(text)?;
@@ -185,13 +185,13 @@ impl Expectation {
         }
     }
 
-    /// Returns true if the request is wrong on purpose, so that the error is the thing to compare.
+    /// Returns true if the request is deliberately invalid, in which case the errors are compared.
     #[must_use]
     pub fn is_error(&self) -> bool {
         self.status >= 400 || self.body.iter().any(|text| text == "error")
     }
 
-    /// The first expectation that a reply does not meet.
+    /// The first expectation that a response does not meet.
     #[must_use]
     pub fn find_mismatch(&self, reply: &Reply) -> Option<Difference> {
         let text = String::from_utf8_lossy(&reply.body);

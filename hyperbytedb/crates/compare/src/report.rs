@@ -1,4 +1,4 @@
-//! The counts and the conclusion of an examination. The report serialises to JSON; `text.rs` formats it for people.
+//! The counts and the conclusion of an examination. The report serialises to JSON; `text.rs` formats it as text.
 
 mod text;
 
@@ -35,7 +35,7 @@ pub struct OutcomeCounts {
     pub new_ms: Option<[f64; 2]>,
 }
 
-/// The answer to whether clients can switch to the new server.
+/// Whether clients can switch to the new server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Conclusion {

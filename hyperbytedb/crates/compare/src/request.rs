@@ -1,4 +1,4 @@
-//! A request as a client sends it, and the reply to it.
+//! A request as a client sends it, and the response to it.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -26,7 +26,7 @@ pub struct Request {
     pub ignored_databases: Vec<String>,
 }
 
-/// The reply of a server.
+/// The response of a server.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Reply {
     pub status: u16,
@@ -146,7 +146,7 @@ fn header<'a>(headers: &'a [(String, String)], name: &str) -> &'a str {
     entry.map_or("", |(_, value)| value)
 }
 
-/// Returns true if statements change nothing, whatever method they are sent with: InfluxDB 1.x carries out a
+/// Returns true if statements change nothing, whatever method they are sent with: InfluxDB 1.x executes a
 /// `DROP DATABASE` in a GET, too.
 #[must_use]
 pub fn is_read_only(text: &str) -> bool {

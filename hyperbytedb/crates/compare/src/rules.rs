@@ -1,8 +1,8 @@
-//! The harmless differences: where HyperbyteDB deliberately responds differently.
+//! Rules for harmless differences, where HyperbyteDB deviates from InfluxDB on purpose.
 //!
 //! Each rule belongs to a row of `docs/compatibility.md`, which has its id as an anchor; a test keeps them in sync.
-//! Some rows have no rule, since no single response shows them: what continuous queries and subscriptions do later,
-//! and what is left after a `DELETE`, which looks like missing points.
+//! Some rows have no rule, because no single response reveals them: the later effects of continuous queries and
+//! subscriptions, and the state after a `DELETE`, which looks like missing points.
 
 mod http;
 mod select;
@@ -14,7 +14,7 @@ use crate::difference::Difference;
 use crate::verdict::Exchange;
 pub(crate) use show::SERIES_OF_OTHER_POLICIES;
 
-/// A harmless difference.
+/// A rule that recognizes one harmless difference.
 #[derive(Debug, Serialize)]
 pub struct HarmlessRule {
     /// The anchor of its row in `docs/compatibility.md`.

@@ -1,10 +1,10 @@
-//! Input that the user asked to check and that cannot be sent to the servers.
+//! Input that the user selected for checking but that cannot be sent to the servers.
 
 /// A query, a panel or a file that was not compared.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SkippedInput {
     pub name: String,
-    /// Empty if there is none to show.
+    /// Empty if the input has no query text.
     pub query: String,
     pub reason: String,
 }

@@ -112,7 +112,7 @@ fn series_key(series: &Series) -> (&str, Vec<(&String, &String)>) {
     (&series.name, tags.collect())
 }
 
-/// As in `"cpu",host=a`.
+/// Formats a series for a report, as in `"cpu",host=a`.
 fn series_label(series: &Series) -> String {
     let tags = series
         .tags
@@ -208,7 +208,7 @@ fn compare_tables(
 struct RowComparer<'a> {
     context: &'a TableContext,
     path: &'a str,
-    /// True if the rows are points, which have a time in front.
+    /// True if the first column is the time, so the rows are points.
     has_time: bool,
 }
 
@@ -288,7 +288,7 @@ impl RowComparer<'_> {
         }
         let mut new_unmatched: Vec<usize> = unmatched.into_values().flatten().collect();
         new_unmatched.sort_unstable();
-        // Floats that differ in the last digits have different keys.
+        // Floats that differ only in the last digits have different keys, so compare the leftover rows pairwise.
         if old_unmatched.len().max(new_unmatched.len()) <= MAX_PAIRWISE_ROWS {
             old_unmatched.retain(|row| {
                 let is_pair = |other: &usize| self.context.is_same_row(&old[*row], &new[*other]);

@@ -25,7 +25,7 @@ const MAX_DIFFERENCES: usize = 20;
 #[serde(rename_all = "snake_case", tag = "verdict", content = "details")]
 pub enum Verdict {
     Same,
-    /// They differ only as these rules say.
+    /// The responses differ only in ways that these rules explain.
     Harmless(Vec<&'static HarmlessRule>),
     /// The first differences that no rule explains.
     Differs(Vec<Difference>),
@@ -33,11 +33,11 @@ pub enum Verdict {
     Unstable,
     /// Neither server returned a response that could be compared.
     BothFailed,
-    /// Neither server returned a value, which says nothing about whether they agree.
+    /// Neither server returned any data, so the comparison proves nothing.
     Empty,
-    /// Both servers returned an error, or one denied access. With the reason.
+    /// Both servers returned an error, or one denied access. Holds the reason.
     Refused(String),
-    /// The query was not sent. With the reason.
+    /// The query was not sent. Holds the reason.
     Skipped(String),
 }
 
@@ -49,7 +49,7 @@ impl Verdict {
     }
 }
 
-/// A request and both replies, for rules.
+/// A request and the replies of both servers: the input of the rules.
 pub struct Exchange<'a> {
     pub request: &'a Request,
     pub old: &'a Reply,
@@ -58,7 +58,7 @@ pub struct Exchange<'a> {
     pub statements: Vec<Statement>,
 }
 
-/// Collects differences and what explains them.
+/// Collects the unexplained differences, and the rules that explain the others.
 pub(crate) struct DifferenceCollector<'a> {
     exchange: Exchange<'a>,
     rules: Vec<&'static HarmlessRule>,
@@ -143,7 +143,7 @@ fn compare_headers(collector: &mut DifferenceCollector, old: &Reply, new: &Reply
         }
     };
     check(DifferenceKind::ContentType, "Content-Type", |old, new| {
-        // UTF-8 is what JSON has anyway.
+        // JSON is always UTF-8, so the charset makes no difference.
         let normalize = |content_type: &str| {
             let content_type = content_type.replace(' ', "").to_ascii_lowercase();
             content_type.replace("application/json;charset=utf-8", "application/json")
@@ -175,7 +175,7 @@ fn compare_documents(collector: &mut DifferenceCollector, old: ResponseBody, new
         (old, new) if old == new => {}
         (old, new) => {
             let summarize = |document: &ResponseBody| match document {
-                ResponseBody::Results(_) => "the results of statements".into(),
+                ResponseBody::Results(_) => "query results".into(),
                 ResponseBody::Empty => Value::Null,
                 ResponseBody::Error(error) => Value::from(error.as_str()),
                 ResponseBody::Json(value) => value.clone(),
@@ -304,7 +304,7 @@ fn compare_results(
     }
 }
 
-/// Statements about the server itself: what runs on it, its shards, its plans.
+/// Returns true for statements about the server itself, such as its running queries, shards or query plans.
 fn is_server_specific_statement(statement: &Statement) -> bool {
     matches!(
         statement,
@@ -333,7 +333,7 @@ fn compare_errors(
     }
 }
 
-/// An error without what differs from request to request and from server to server: ids and addresses.
+/// Masks IDs and addresses in an error message, since they vary between requests and servers.
 fn normalize_error(error: &str) -> String {
     static ID_OR_ADDRESS: LazyLock<Option<Regex>> = LazyLock::new(|| {
         Regex::new(r"(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(\d{1,3}\.){3}\d{1,3}(:\d+)?|\[[0-9a-f:]+\]:\d+|localhost:\d+").ok()

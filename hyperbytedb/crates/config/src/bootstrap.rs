@@ -1,13 +1,13 @@
-//! The variables of InfluxDB's container image that set up a new server instead of configuring it.
+//! The environment variables of InfluxDB's container image that initialize a new server instead of configuring it.
 
-/// The users beside the first administrator, with their privileges on the database.
+/// The users other than the first administrator, each with its privilege on the database.
 pub const USERS: [(&str, &str); 3] = [
     ("USER", "ALL"),
     ("WRITE_USER", "WRITE"),
     ("READ_USER", "READ"),
 ];
 
-/// Returns true if a variable without the prefix `INFLUXDB_` is meant for the first start, not for the configuration.
+/// Returns true for a variable that only applies to the first start. `variable` excludes the prefix `INFLUXDB_`.
 #[must_use]
 pub fn is_first_start_variable(variable: &str) -> bool {
     let name = variable.strip_suffix("_FILE").unwrap_or(variable);

@@ -87,7 +87,7 @@ fn add_default_bind_addresses(converted: &mut ConvertedConfig) {
         if is_missing {
             set_key(&mut converted.settings, target_key, address);
             converted.added.push(format!(
-                "{influxdb_key} is not given, so InfluxDB listens on all addresses; {target_key} = {address:?} does the \
+                "{influxdb_key} is not set, so InfluxDB listens on all addresses; {target_key} = {address:?} does the \
                  same"
             ));
         }
@@ -113,12 +113,12 @@ pub fn key_for_variable(variable: &str) -> Option<(&'static str, &str)> {
     rules.find_map(|(section, _, _)| Some((*section, strip_section(section)?)))
 }
 
-/// The keys of several tables of InfluxDB's settings, each with its section. Later tables override earlier ones.
+/// Flattens layers of InfluxDB settings into `section.name` keys. Later layers override earlier ones.
 pub(super) fn flatten_layers(layers: &[&Table]) -> BTreeMap<String, Value> {
     layers.iter().flat_map(|layer| flatten("", layer)).collect()
 }
 
-/// Converts tables of InfluxDB's settings, of which later ones override earlier ones.
+/// Converts layers of InfluxDB settings. Later layers override earlier ones.
 pub(super) fn convert_layers(layers: &[&Table]) -> ConvertedConfig {
     let (mut settings, mut converted) = (Table::new(), ConvertedConfig::default());
     for (key, value) in flatten_layers(layers) {
@@ -165,8 +165,8 @@ pub(super) fn convert_layers(layers: &[&Table]) -> ConvertedConfig {
     converted
 }
 
-/// All keys with their sections, in lower case because InfluxDB ignores case. Of a repeated section, only the first
-/// enabled one is included.
+/// Flattens a table into `section.name` keys, in lower case because InfluxDB ignores case. For a repeated section,
+/// only the first enabled instance is included.
 fn flatten(prefix: &str, table: &Table) -> Vec<(String, Value)> {
     let mut keys = Vec::new();
     for (name, value) in table {
@@ -394,7 +394,8 @@ fn raise_body_memory_limit(settings: &mut Table) {
     }
 }
 
-/// With TLS off, InfluxDB's file may name a missing certificate. With TLS on, the key may be in the certificate file.
+/// Drops the certificate paths if TLS is off, since InfluxDB's file may then name a missing file. If TLS is on, the key
+/// path defaults to the certificate file, which may contain both.
 fn normalize_tls_paths(settings: &mut Table) {
     let Some(server) = settings.get_mut("server").and_then(Value::as_table_mut) else {
         return;
@@ -532,7 +533,7 @@ mod tests {
         "#;
         assert_eq!(converted.settings, expected.parse::<Table>().unwrap());
         assert_eq!(converted.added.len(), 2);
-        assert!(converted.added[0].starts_with("bind-address of [http] is not given"));
+        assert!(converted.added[0].starts_with("bind-address of [http] is not set"));
         let [second] = converted.unsupported.as_slice() else {
             panic!("{:?}", converted.unsupported);
         };
@@ -581,7 +582,7 @@ mod tests {
         );
     }
 
-    /// The keys that later versions add to what `influxd config` of 1.6 prints.
+    /// Covers the keys that later versions added to the `influxd config` output of 1.6.
     #[test]
     fn defaults_of_newer_influxdb_are_supported() {
         let newer_defaults = r#"

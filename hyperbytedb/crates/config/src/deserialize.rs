@@ -47,7 +47,7 @@ fn apply_overrides(merged: &mut Value, overrides: &Value) {
     }
 }
 
-/// Calls back for each key, with its path and a tree that contains only that key.
+/// Calls `visit` for each key, with its path and a tree that contains only that key.
 fn for_each_key<'a>(
     overrides: &'a Value,
     path: &mut Vec<&'a str>,

@@ -1,7 +1,7 @@
 //! The settings of an InfluxDB container: its configuration file, and the environment variables that override it.
 //!
-//! Most settings without an equivalent only cause a warning. Those that restrict access are different: the node obeys
-//! them or does not start, because a warning would leave it open.
+//! Most settings without an equivalent only cause a warning. Settings that restrict access are different: the node
+//! either enforces them or refuses to start, because a mere warning would leave it unprotected.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -14,10 +14,10 @@ use super::Config;
 use super::convert::{ConvertedConfig, convert_layers, flatten_layers, parse_bool, set_key};
 use super::variables::InfluxDbVariables;
 
-/// Names the configuration file. Our image sets it to [`IMAGE_FILE`]. Outside of a container, a file at that path
-/// belongs to an InfluxDB on the same machine, so it is never read unless this variable names it.
+/// The variable that names the configuration file. Our image sets it to [`IMAGE_FILE`]. Outside a container, a file at
+/// that path belongs to an InfluxDB on the same machine, so it is never read unless this variable names it.
 pub const FILE_VARIABLE: &str = "INFLUXDB_CONFIG_PATH";
-/// The file of InfluxDB's image, which exists in ours only if it is mounted.
+/// The configuration file of InfluxDB's image. It exists in our image only if it is mounted.
 const IMAGE_FILE: &str = "/etc/influxdb/influxdb.conf";
 
 const USE_AUTH: &str = "to require credentials, set INFLUXDB_HTTP_AUTH_ENABLED=true, INFLUXDB_ADMIN_USER, \
@@ -41,7 +41,7 @@ const V2_V3_VARIABLES: [(&str, &str); 6] = [
 /// InfluxDB's settings for this process.
 pub struct InfluxDbSettings {
     pub converted: ConvertedConfig,
-    /// InfluxDB's keys, each with its section.
+    /// InfluxDB's settings by `section.name` key.
     keys: BTreeMap<String, Value>,
     environment: BTreeMap<String, String>,
 }
@@ -94,7 +94,8 @@ impl InfluxDbSettings {
         warnings
     }
 
-    /// The restrictions that these settings ask for and the configuration in effect does not provide.
+    /// An error for each access restriction that these settings request but the effective configuration does not
+    /// enforce.
     pub fn unmet_restrictions(&self, config: &Config) -> Vec<String> {
         let server = &config.server;
         let min_version = self.keys.get("tls.min-version").and_then(Value::as_str);
@@ -144,7 +145,8 @@ impl InfluxDbSettings {
         value.as_bool().or_else(|| parse_bool(value.as_str()?))
     }
 
-    /// Our image listens on all addresses through a variable of ours, which overrides InfluxDB's address.
+    /// Returns true if InfluxDB's settings restrict the bind address but the node would listen on all addresses. This
+    /// happens in our image, whose own variable takes precedence.
     fn overrides_bind_restriction(&self, config: &Config) -> bool {
         let is_wildcard = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
         let server = self.converted.settings.get("server");

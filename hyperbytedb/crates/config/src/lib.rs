@@ -40,26 +40,26 @@ pub use validate::parse_positive_duration;
 #[error("the configuration has {} error(s):\n  {}", .0.len(), .0.join("\n  "))]
 pub struct ConfigError(pub Vec<String>);
 
-/// The location of the bucket and the rules for its use.
+/// The settings of the S3 mirror.
 #[derive(Debug, Clone)]
 pub struct MirrorSettings {
-    /// Its prefix belongs to this node alone.
+    /// The bucket, with a prefix that only this node uses.
     pub bucket: BucketSettings,
-    /// The time for which a file is kept after the last manifest that refers to it, for readers that still need it.
+    /// How long to keep a file after the last manifest that refers to it, for readers that still need it.
     pub delete_after: Duration,
-    /// The minimum age of the last point of a file before the file is uploaded.
+    /// A file is uploaded once its newest point is this old.
     pub upload_after: Duration,
-    /// The limit for local copies of files that are in the bucket.
+    /// The size limit for local copies of uploaded files.
     pub cache_bytes_max: u64,
-    /// The node's meta directory, in which a restore records its predecessors.
+    /// The node's meta directory, where a restore records the node's predecessors.
     pub meta_dir: PathBuf,
 }
 
-/// The time limit for the response to a statement that deletes. Series that lost their points but are still listed then
-/// leave the index in the background.
+/// How long a delete waits for its emptied series to leave the index before it responds. The remaining series are
+/// removed in the background.
 const DELETE_WAIT: Duration = Duration::from_millis(30);
 
-/// The time limit of one attempt of a request to a bucket: enough for 16 MiB over a slow link.
+/// The timeout for one attempt of an S3 request: enough for 16 MiB over a slow link.
 const BUCKET_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The number of cores at or above which two compactions run concurrently.
@@ -195,7 +195,7 @@ impl Config {
         })
     }
 
-    /// The settings for a bucket of the service in `storage.s3`, with the credentials from there.
+    /// The settings for any bucket, using the endpoint and credentials in `storage.s3`.
     #[must_use]
     pub fn bucket(&self, bucket: &str, prefix: &str) -> BucketSettings {
         let section = &self.storage.s3;

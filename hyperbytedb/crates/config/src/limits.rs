@@ -8,8 +8,8 @@ use super::keys::Server;
 use super::origins::AllowedOrigins;
 use super::{Config, RateLimit};
 
-/// How many times its size a body may have after decompression. Line protocol of agents is
-/// compressed to a tenth, about.
+/// The default limit on how much a body may grow when it is decompressed. Line protocol from agents compresses to
+/// about a tenth of its size.
 const DECOMPRESSION_FACTOR: usize = 10;
 
 impl Server {
@@ -35,7 +35,7 @@ impl Server {
         }
     }
 
-    /// How long a write may take; `None` = for ever.
+    /// The write timeout; `None` for no limit.
     #[must_use]
     pub fn write_timeout(&self) -> Option<Duration> {
         let seconds = self.request_timeout_secs;

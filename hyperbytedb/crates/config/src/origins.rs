@@ -1,4 +1,4 @@
-//! Origins and host names: which of them are local, and which the operator has allowed.
+//! Decides which web origins and host names are local, and which ones the operator has allowed.
 
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};

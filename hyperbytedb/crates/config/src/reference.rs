@@ -103,7 +103,7 @@ fn variable_name(path: &str) -> String {
     format!("{ENV_PREFIX}{}", path.replace('.', "__").to_uppercase())
 }
 
-/// A default as the documentation shows it; `None` for a section.
+/// Formats a default value for the documentation; `None` for a section.
 fn format_default(defaults: &Table, path: &str) -> Option<String> {
     let (sections, key) = path.rsplit_once('.')?;
     let mut sections = sections.split('.');

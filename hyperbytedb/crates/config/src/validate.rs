@@ -116,7 +116,7 @@ fn type_name(value: &Value) -> &'static str {
     }
 }
 
-/// The known key that shares most of its beginning or end with a mistyped one.
+/// The known key with the longest common prefix and suffix with a mistyped key.
 fn closest_key<'a>(defaults: &'a Dict, key: &str) -> Option<&'a str> {
     let similarity = |name: &str| {
         let head = name
@@ -149,7 +149,7 @@ pub fn parse_positive_duration(text: &str) -> Option<Duration> {
 
 fn check_cluster(config: &Config, check: &mut impl FnMut(bool, String)) {
     let node_id = config.cluster.node_id;
-    // Versions contain the node ID on a standalone node, too.
+    // Versions contain the node ID, even on a standalone node.
     check(
         config.cluster.enabled || (1..1024).contains(&node_id),
         "cluster.node_id: must be 1 to 1023".into(),

@@ -17,12 +17,12 @@ const DIRECTORIES: [(&str, &str); 3] = [
     ("META_DIR", "storage.meta_dir"),
 ];
 
-/// InfluxDB's variables, sorted by their meaning.
+/// InfluxDB's environment variables, grouped by purpose.
 #[derive(Default)]
 pub struct InfluxDbVariables {
     /// The settings, in the form of InfluxDB's configuration file.
     pub keys: Table,
-    /// Our key of each directory, and its path.
+    /// The HyperbyteDB key and the path of each configured directory.
     pub directories: Vec<(&'static str, String)>,
     /// A warning for each variable that matches no key.
     pub unknown: Vec<String>,

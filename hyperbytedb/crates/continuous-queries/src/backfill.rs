@@ -1,5 +1,5 @@
 //! Runs continuous queries over past time ranges. `step` divides a backfill into time ranges, `prepare` builds the
-//! statements of a step with the help of `join` and `target`, and `worker` executes one step at a time, so that a
+//! statements of a step using `join` and `target`, and `worker` executes one step at a time, so that a
 //! backfill never uses all of the node's resources.
 
 mod join;

@@ -84,7 +84,7 @@ impl QueryDefinition {
         u64::try_from(rounded).unwrap_or(0)
     }
 
-    /// The statement that computes a time range, which replaces the time range of the query's own condition.
+    /// Builds the statement that computes `times`. This range replaces any time range in the query's own condition.
     ///
     /// # Errors
     /// When the condition is invalid.
@@ -110,7 +110,7 @@ impl QueryDefinition {
         })
     }
 
-    /// The statement of the query itself.
+    /// The query's unmodified `SELECT` statement.
     #[must_use]
     pub fn statement(&self) -> &SelectStatement {
         &self.select
@@ -149,7 +149,7 @@ fn measurements(select: &SelectStatement) -> Vec<&Measurement> {
     measurements
 }
 
-/// The number of intervals before its own that an expression reads.
+/// The number of preceding intervals that an expression reads.
 fn previous_intervals(expr: &Expr) -> u32 {
     ensure_stack(|| match expr {
         Expr::Call { name, args } => {

@@ -59,7 +59,7 @@ impl ContinuousQueryList {
         json!({ "continuous_queries": entries.chain(idle).collect::<Vec<_>>() })
     }
 
-    /// The number of failures in a row and the error of the last run, on whichever node it ran.
+    /// The number of consecutive failures and the error of the last run, on whichever node it ran.
     fn last_failure(&self, tracked: &TrackedQuery) -> (u32, Option<String>) {
         match &self.cluster {
             Some(cluster) => cluster

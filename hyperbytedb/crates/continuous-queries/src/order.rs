@@ -1,10 +1,10 @@
 //! Dependencies between continuous queries. A query that reads the output of another runs after it, regardless of the
 //! order in which they were created.
 //!
-//! Many queries can write what many others read, so the dependencies are not kept as pairs. A [`DependencyLink`] joins all writers
-//! of a source with all its readers. The queries are sorted so that writers come before their readers, and within a
-//! cycle by age; a query waits for the writers that come before it. One pass in that sequence then answers any question
-//! about the writers of all queries.
+//! Many queries can write what many others read, so dependencies are not stored as pairs. A [`DependencyLink`] connects
+//! all writers of a source with all its readers. The queries are sorted so that writers come before their readers, and
+//! by age within a cycle; a query waits for the writers that precede it. A single pass in that order can then aggregate
+//! over the writers of every query.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,15 +13,15 @@ use influxql::ast::{Measurement, MeasurementName};
 use super::definition::QueryDefinition;
 use super::pattern::{MeasurementPattern, match_all};
 
-/// Which queries wait for which. Queries are indexes in the order of creation.
+/// The dependencies between queries. A query is identified by its index in creation order.
 #[derive(Debug, Default)]
 pub struct DependencyOrder {
     /// All queries, writers before their readers.
     sequence: Vec<usize>,
     links: Vec<DependencyLink>,
-    /// For each query, the indexes of the links in which it reads.
+    /// For each query, the indexes of the links in which it is a reader.
     reads: Vec<Vec<usize>>,
-    /// For each query, the indexes of the links in which it writes.
+    /// For each query, the indexes of the links in which it is a writer.
     writes: Vec<Vec<usize>>,
 }
 
@@ -61,7 +61,7 @@ impl DependencyOrder {
         Self::from_links(queries.len(), links.collect())
     }
 
-    /// The order of `count` queries.
+    /// Builds the order of `count` queries from their links.
     #[must_use]
     pub fn from_links(count: usize, links: Vec<DependencyLink>) -> Self {
         let (mut reads, mut writes) = (vec![Vec::new(); count], vec![Vec::new(); count]);
@@ -83,7 +83,7 @@ impl DependencyOrder {
         order
     }
 
-    /// For each query, the minimum of the values of the queries that it waits for. `values` has an item for each query.
+    /// For each query, the minimum value among the queries that it waits for. `values` has one item per query.
     #[must_use]
     pub fn min_over_writers<T: Ord + Copy>(&self, values: &[Option<T>]) -> Vec<Option<T>> {
         let mut link_minimums: Vec<Option<T>> = vec![None; self.links.len()];
@@ -100,7 +100,7 @@ impl DependencyOrder {
         minimums
     }
 
-    /// Sorts the strongly connected components topologically by Kosaraju's algorithm, and each of them by age.
+    /// Sorts the strongly connected components topologically with Kosaraju's algorithm, and each one's queries by age.
     fn topological_order(&self) -> Vec<usize> {
         let count = self.reads.len();
         // The nodes of the graph are the queries, followed by the links.
@@ -126,7 +126,7 @@ impl DependencyOrder {
     }
 }
 
-/// The unseen nodes that a depth-first search reaches, each after its successors. `successor` returns the nth of a node.
+/// Returns the unvisited nodes reachable from `root`, in postorder. `successor` returns a node's nth successor.
 fn postorder(
     root: usize,
     seen: &mut [bool],
@@ -155,7 +155,7 @@ fn policy_key(measurement: &Measurement) -> (Option<&str>, Option<&str>) {
     (measurement.database.as_deref(), policy)
 }
 
-/// The queries that read, or those that write, the measurements of one retention policy.
+/// The queries that use the measurements of one retention policy, either as readers or as writers.
 #[derive(Default)]
 struct PolicyUsage<'a> {
     by_name: BTreeMap<&'a str, Vec<usize>>,
@@ -185,7 +185,7 @@ impl<'a> PolicyUsage<'a> {
         queries.copied().collect()
     }
 
-    /// For each pattern, its queries and those of `other` that use a name that it matches.
+    /// For each pattern, its queries and the queries of `other` whose measurement name matches it.
     fn matching(&self, other: &PolicyUsage<'_>) -> Vec<(Vec<usize>, Vec<usize>)> {
         let patterns: Vec<&MeasurementPattern> = self
             .by_pattern
@@ -242,7 +242,7 @@ mod tests {
         )
     }
 
-    /// For each query, those that it waits for.
+    /// For each query, the queries that it waits for.
     fn direct_dependencies(order: &DependencyOrder, count: usize) -> Vec<Vec<usize>> {
         let mut dependencies = vec![Vec::new(); count];
         for writer in 0..count {
@@ -257,7 +257,7 @@ mod tests {
     }
 
     proptest! {
-        /// The model has every pair of a writer and a reader, and finds cycles by the transitive closure.
+        /// The model stores every writer-reader pair and finds cycles through the transitive closure.
         #[test]
         fn query_waits_for_writers_except_younger_in_cycle(
             pairs in vec((vec(0..8_usize, 0..3), vec(0..8_usize, 0..3)), 0..8),

@@ -1,7 +1,7 @@
 //! Matches many regular expressions against many names without trying every pair.
 //!
 //! Nearly every pattern for measurements contains text that each match must begin or end with, such as `cpu_` in
-//! `/^cpu_.*/`. Only names that contain such a text are tried, and a pattern without candidates is not even compiled.
+//! `/^cpu_.*/`. Only names that contain this text are tried, and a pattern without candidates is not even compiled.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -12,7 +12,7 @@ use regex_syntax::hir::literal::{ExtractKind, Extractor};
 #[derive(Debug, Clone, PartialEq)]
 pub struct MeasurementPattern {
     pub text: String,
-    /// Every matching name contains one of these. The empty literal stands for any name.
+    /// Every matching name contains one of these. The empty literal matches any name.
     literals: Vec<Vec<u8>>,
 }
 
@@ -28,7 +28,7 @@ impl MeasurementPattern {
 
 /// The prefixes or the suffixes of all matches, whichever are longer; `None` if they are unknown.
 fn required_literals(text: &str) -> Option<Vec<Vec<u8>>> {
-    // The compiled expression has the text in the syntax of the library, which differs from Go's.
+    // The compiled regex holds the pattern in the syntax of the `regex` crate, which differs from Go's.
     let tree = regex_syntax::parse(compile_regex(text).ok()?.as_str()).ok()?;
     let affixes = [ExtractKind::Prefix, ExtractKind::Suffix];
     let affixes = affixes.map(|kind| Extractor::new().kind(kind).extract(&tree));

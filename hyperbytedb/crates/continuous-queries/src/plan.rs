@@ -15,7 +15,7 @@ pub struct RunCandidate {
     pub state: RunState,
     /// The number of failures since the last successful run.
     pub failures: u32,
-    /// The time since which all sources still have their points.
+    /// The time from which all sources still retain their points.
     pub retained_since: i64,
     /// Points before this time may have expired before a source's policy was lengthened.
     pub expired_before: i64,
@@ -40,7 +40,7 @@ pub struct PlannedRun {
     pub checkpoint: i64,
     /// The time range to compute; `None` if no interval has ended.
     pub times: Option<Range<i64>>,
-    /// The time range that is skipped for good, because it lies too far back.
+    /// The time range that is skipped permanently because it is too old.
     pub skipped: Option<Range<i64>>,
 }
 
@@ -49,13 +49,13 @@ pub struct PlannedRun {
 pub struct RunPlan {
     /// The runs with the indexes of their queries, the earliest due first.
     pub runs: Vec<(usize, PlannedRun)>,
-    /// The delay of the oldest interval that has ended but is not computed.
+    /// How long the oldest finished but uncomputed interval has been due.
     pub lag: i64,
 }
 
 /// Plans the runs that may start at `now`. Runs that were due more than `catch_up_max` ago are skipped. A query that
-/// reads the output of others waits for them, so that it does not miss late results. It stays at most half of
-/// `catch_up_max` behind.
+/// reads the output of others waits for them, so that it does not miss late results, but falls behind by at most half
+/// of `catch_up_max`.
 #[must_use]
 pub fn plan(
     queries: &[RunCandidate],
@@ -95,7 +95,7 @@ pub fn plan(
 }
 
 impl RunCandidate {
-    /// The time at which the next run is due, which is not much earlier than `catch_up_from`.
+    /// The time at which the next run is due. It is never much earlier than `catch_up_from`.
     #[must_use]
     pub fn next_due(&self, now: i64, catch_up_from: i64) -> i64 {
         let created = self.created.min(now);
@@ -311,7 +311,7 @@ mod tests {
         let run = single_run(with_retention(0, 17 * HOUR), now).unwrap();
         assert_eq!(run.times, Some(17 * HOUR..now));
         assert_eq!(run.skipped, Some(0..17 * HOUR));
-        // With `FOR`, the intervals left out were all computed before.
+        // With `FOR`, all omitted intervals were computed before, so none is reported as skipped.
         let mut resampling = with_retention(now - MINUTE, 17 * HOUR);
         resampling.schedule.resample_for = Some(Period::Fixed(5 * HOUR));
         let run = single_run(resampling, now).unwrap();
@@ -403,13 +403,13 @@ mod tests {
         now: i64,
         queries: [RunCandidate; 2],
         running: [Option<PlannedRun>; 2],
-        /// For each query, the number of source points of each interval at its last computation, by start time. The
-        /// first query writes one point per interval.
+        /// For each query, the number of source points that each interval had when it was last computed, keyed by start
+        /// time. The first query writes one point per interval.
         points: [BTreeMap<i64, usize>; 2],
     }
 
     impl Simulation {
-        /// Ends the running queries, with success or failure, and starts those that are due.
+        /// Finishes the running queries, with success or failure, and starts those that are due.
         fn poll(&mut self, succeeds: [bool; 2]) {
             for index in [0, 1] {
                 let Some(run) = self.running[index].take() else {

@@ -16,7 +16,7 @@ use super::sources::SourceRetention;
 const MIN_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(600);
 
-/// Identifies a query. A query that is dropped and created again has another id.
+/// Identifies a query. A query that is dropped and created again gets a new ID.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContinuousQueryId {
     pub database: String,
@@ -24,7 +24,7 @@ pub struct ContinuousQueryId {
 }
 
 impl ContinuousQueryId {
-    /// The end of the millisecond in which the query was created. The query does not cover intervals that ended before.
+    /// The end of the millisecond in which the query was created. Intervals that ended earlier are not computed.
     #[must_use]
     pub fn created_ns(&self) -> i64 {
         let millis = self.query.created.millis().saturating_add(1);
@@ -52,7 +52,7 @@ pub struct TrackedQuery {
     pub last_success: Option<CompletedRun>,
     /// The error of the last run, if it failed.
     pub error: Option<String>,
-    /// The time range that was skipped, because it lay too far back.
+    /// The time range that was skipped because it was too old.
     pub skipped: Option<Range<i64>>,
 }
 
@@ -79,7 +79,7 @@ pub enum FailureCause {
     PartialWrite,
     /// The statement cannot be executed as it is.
     Invalid,
-    /// A privilege, a database or a retention policy is missing. A retry fails until somebody provides it.
+    /// A privilege, a database or a retention policy is missing. Retries fail until it is granted or created.
     Blocked,
     /// A retry may succeed.
     Transient,
@@ -122,7 +122,7 @@ impl TrackedQuery {
         }
     }
 
-    /// Records the end of a run. Returns true if it is not retried.
+    /// Records the end of a run. Returns false if the run will be retried.
     pub fn finish_run(&mut self, outcome: Result<CompletedRun, RunFailure>, now: Instant) -> bool {
         self.is_running = false;
         let failure = match outcome {
@@ -159,7 +159,7 @@ impl TrackedQuery {
 }
 
 impl QueryRegistry {
-    /// Reloads the queries if the schema has changed them. The schema is locked only to compare and copy their texts.
+    /// Reloads the queries if they have changed in the schema. The schema is only locked to compare and copy them.
     pub fn update(&mut self, engine: &Engine) {
         let Some(ids) = engine.with_schema(|schema| self.changed_ids(schema)) else {
             return;
@@ -194,7 +194,7 @@ impl QueryRegistry {
         self.order = DependencyOrder::new(&definitions.collect::<Vec<_>>());
     }
 
-    /// All queries, or `None` if they are unchanged.
+    /// The IDs of all queries, or `None` if they are unchanged.
     fn changed_ids(&self, schema: &Schema) -> Option<Vec<ContinuousQueryId>> {
         let mut queries: Vec<(&String, &ContinuousQuery)> = Vec::new();
         for database in schema.databases.values() {

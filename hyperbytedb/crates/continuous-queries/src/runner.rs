@@ -11,7 +11,7 @@ use services::statements::{QueryService, spawn_query};
 
 use super::queries::{ContinuousQueryId, FailureCause, RunFailure};
 
-/// Runs continuous queries, for their schedule and for backfills.
+/// Executes continuous queries, both for scheduled runs and for backfills.
 #[derive(Clone)]
 pub struct QueryRunner {
     pub service: QueryService,
@@ -20,7 +20,7 @@ pub struct QueryRunner {
     pub timeout: Option<Duration>,
 }
 
-/// The result of a run that is not repeated.
+/// The result of a run that needs no retry.
 #[derive(Debug, Default)]
 pub struct RunOutput {
     pub points: usize,
@@ -105,12 +105,12 @@ impl QueryRunner {
     }
 }
 
-/// Converts the error of a statement.
+/// Converts a statement's error to a run failure with its cause.
 pub fn classify_error(error: &QueryError) -> RunFailure {
     RunFailure {
         message: match error {
             QueryError::Timeout => {
-                "the query ran longer than the limit (continuous_queries.timeout)".to_string()
+                "the query exceeded its timeout (continuous_queries.timeout)".to_string()
             }
             other => other.to_string(),
         },

@@ -3,10 +3,10 @@
 //! A query runs at the end of each `GROUP BY time` interval, or as often as `RESAMPLE EVERY` says. A run covers the
 //! intervals within `FOR`, as in InfluxDB 1.8 (`services/continuous_querier/service.go`).
 //!
-//! Two rules go beyond InfluxDB, which loses intervals without them. All boundaries come from [`TimeBuckets`], so a run never
-//! begins or ends inside an interval of its own `SELECT`, whatever the offset and the time zone. And a run reaches back
-//! at least to the interval in which the previous run was due, so every interval is computed once after it has ended,
-//! even if `EVERY` is not a multiple or divisor of it.
+//! Two rules are added, because InfluxDB loses intervals without them. First, all boundaries come from [`TimeBuckets`],
+//! so a run never begins or ends inside an interval of its own `SELECT`, whatever the offset and time zone. Second, a
+//! run reaches back at least to the interval in which the previous run was due. Every interval is therefore computed
+//! once after it has ended, even if `EVERY` is not a multiple or divisor of the interval.
 
 use std::ops::Range;
 
@@ -44,7 +44,7 @@ impl Schedule {
             .unwrap_or(self.interval.longer(self.run_period()))
     }
 
-    /// Returns true if the last run that computes an interval covers earlier ones, too.
+    /// Returns true if the final run for an interval also covers earlier intervals.
     #[must_use]
     pub fn covers_earlier_intervals(&self) -> bool {
         self.covered_period().mean_nanos() > self.interval.mean_nanos()
@@ -60,7 +60,7 @@ impl Schedule {
         self.first_start_from(from).min(start)
     }
 
-    /// When the next run is due after a run that was recorded as `last` by [`Schedule::checkpoint_for`].
+    /// The time at which the next run is due, given the [`Schedule::checkpoint_for`] of the previous run.
     #[must_use]
     pub fn next_due(&self, last: i64) -> i64 {
         self.window(last, self.run_period()).1
@@ -82,7 +82,8 @@ impl Schedule {
         (!range.is_empty()).then_some(range)
     }
 
-    /// The end of the latest interval that a run at `now` computes: the current one if runs are more frequent.
+    /// The end of the latest interval that a run at `now` computes. If the query runs more than once per interval, this
+    /// is the current interval.
     fn run_end(&self, now: i64) -> i64 {
         let current_start = self.interval_start(now);
         if self.run_period().mean_nanos() >= self.interval.mean_nanos() {
@@ -98,7 +99,7 @@ impl Schedule {
         self.window(time, self.interval).0
     }
 
-    /// The end (excluded) of the interval that contains a time.
+    /// The exclusive end of the interval that contains a time.
     #[must_use]
     pub fn interval_end(&self, time: i64) -> i64 {
         self.window(time, self.interval).1
@@ -119,17 +120,17 @@ impl Schedule {
         })
     }
 
-    /// The start of the interval that begins about `count` intervals after another.
+    /// The start of the interval about `count` intervals after `start`.
     #[must_use]
     pub fn advance(&self, start: i64, count: i64) -> i64 {
         let interval = self.interval.mean_nanos();
-        // Half an interval more, since their lengths differ.
+        // Add half an interval, since intervals vary in length.
         let length = interval.saturating_mul(count).saturating_add(interval / 2);
         self.interval_start(start.saturating_add(length))
             .max(self.interval_end(start))
     }
 
-    /// The start and the end of the period that contains a time, as `GROUP BY time(period, offset)` has them.
+    /// The start and end of the `GROUP BY time(period, offset)` bucket that contains a time.
     fn window(&self, time: i64, period: Period) -> (i64, i64) {
         let every = match period {
             Period::Fixed(every) => every,
@@ -186,7 +187,7 @@ impl Schedule {
             calendar.start(month - months),
             calendar.start(month - months + 1),
         );
-        // A month can be too short for the day.
+        // The earlier month may be too short to have that day.
         start
             .saturating_add(offset_in_month)
             .min(end.saturating_sub(1))

@@ -1,5 +1,5 @@
-//! What the storage engine knows about the sources of a continuous query: where they have points, since when these are
-//! complete, and where a field changes its type.
+//! Inspects the source tables of a continuous query: where they have points, from which time no points have expired,
+//! and where a field changes its type.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -13,9 +13,9 @@ use storage::{Engine, Policy, Schema, Table, shard_group};
 use super::definition::QueryDefinition;
 use super::schedule::Schedule;
 
-/// What retention has removed from the sources of a query. Times are nanoseconds since 1970.
+/// The retention cutoffs of a query's sources. Times are nanoseconds since 1970.
 pub struct SourceRetention {
-    /// The time since which the policies of all sources keep their points.
+    /// The time from which all sources still retain their points.
     pub retained_since: i64,
     /// Points before this time may have expired before a policy was lengthened.
     pub expired_before: i64,
@@ -43,7 +43,7 @@ impl SourceRetention {
     }
 }
 
-/// The retention policy of a measurement. Stored queries name it and its database.
+/// Finds the retention policy of a measurement. Stored queries always name both the database and the policy.
 pub fn find_policy<'a>(measurement: &Measurement, schema: &'a Schema) -> Option<&'a Policy> {
     let database = schema.databases.get(measurement.database.as_deref()?)?;
     database
@@ -54,7 +54,8 @@ pub fn find_policy<'a>(measurement: &Measurement, schema: &'a Schema) -> Option<
 /// The tables that a query reads, each with the duration of its shard groups.
 pub struct SourceTables(Vec<(Arc<Table>, i64)>);
 
-/// The type in which a statement reads each field: by the index of the table, and without one for all tables together.
+/// The type that a statement reads for each field, keyed by table index and field name. The index `None` holds the
+/// common type across all tables.
 type FieldTypes = HashMap<(Option<usize>, String), FieldType>;
 
 impl SourceTables {
@@ -75,7 +76,7 @@ impl SourceTables {
             .map(|(table, _)| table.name().measurement.clone())
     }
 
-    /// The earliest time from `time` on at which there may be a point.
+    /// The earliest time at or after `time` at which there may be a point.
     #[must_use]
     pub fn next_time(&self, time: i64) -> Option<i64> {
         self.0
@@ -84,7 +85,7 @@ impl SourceTables {
             .min()
     }
 
-    /// Returns true if fields of one name have several types, at different times or in different tables.
+    /// Returns true if a field name has several types, at different times or in different tables.
     #[must_use]
     pub fn has_mixed_types(&self) -> bool {
         let mut types = HashMap::new();
@@ -92,8 +93,8 @@ impl SourceTables {
         fields.any(|(name, field_type)| *types.entry(name).or_insert(field_type) != field_type)
     }
 
-    /// Splits whole intervals wherever a field changes its type. A statement reads a field in one type only, so across
-    /// such a change it would skip or convert values that a statement for a single interval reads as they are.
+    /// Splits a range of intervals wherever a field changes its type. A statement reads a field as a single type, so
+    /// across such a change it would skip or convert values that a single-interval statement reads unchanged.
     #[must_use]
     pub fn split_by_types(&self, schedule: &Schedule, times: Range<i64>) -> Vec<Range<i64>> {
         if schedule.interval_end(times.start) >= times.end || !self.has_mixed_types() {

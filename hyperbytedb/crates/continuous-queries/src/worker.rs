@@ -48,7 +48,7 @@ pub struct ContinuousQueryWorker {
     next_poll: Instant,
 }
 
-/// A run that has ended.
+/// A run that has finished, and its outcome.
 struct FinishedRun {
     id: ContinuousQueryId,
     run: PlannedRun,
@@ -83,7 +83,7 @@ impl ContinuousQueryWorker {
         }
     }
 
-    /// Processes ended runs and starts those that are due.
+    /// Processes finished runs and starts those that are due.
     fn poll(&mut self) {
         let queries = self.queries.clone();
         let mut queries = queries.lock();
@@ -190,7 +190,7 @@ impl ContinuousQueryWorker {
                 tracing::warn!(database, query, error, "continuous query failed");
             }
         }
-        // A run that overlapped a rename may have missed its points. It belongs to no query then, and is repeated.
+        // A run that overlapped a rename may have missed its points, so its result is discarded and it is repeated.
         let Some(tracked) = self.find_current(queries, &id) else {
             // A second rename may restore the query before the next update notices the first.
             if let Some(tracked) = queries.get_mut(&id) {
@@ -244,7 +244,7 @@ impl Worker for ContinuousQueryWorker {
     const NAME: &'static str = "continuous_queries";
 
     async fn run_once(&mut self) {
-        // Recording runs waits for writes.
+        // Recording runs blocks on concurrent writes.
         tokio::task::block_in_place(|| self.poll());
     }
 

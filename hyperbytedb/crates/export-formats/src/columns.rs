@@ -1,8 +1,8 @@
 //! The columns of exported Parquet files: their names, and the tag or field that each one contains.
 //!
 //! A column is usually named after its tag or field. That fails where a tag and a field share a name, and in a
-//! partitioned copy, where engines replace a column by the directory key of the same name. Such a column gets a prefix.
-//! Because the name alone then no longer identifies the content, each file describes its columns in its metadata.
+//! partitioned copy, where query engines replace a column with the directory key of the same name. Such a column gets a
+//! prefix. The name alone then no longer identifies the content, so each file describes its columns in its metadata.
 
 use std::collections::{HashMap, HashSet};
 
@@ -21,7 +21,7 @@ const TIME: &str = "time";
 #[serde(rename_all = "snake_case")]
 pub enum ColumnSource {
     Time,
-    /// Sorts before tags, so that a field keeps a name that both have.
+    /// Sorts before tags, so that the field keeps the name if a tag has the same one.
     Field(String),
     Tag(String),
 }
@@ -48,7 +48,7 @@ pub struct ExportColumn {
     pub column_type: ColumnType,
 }
 
-/// Where a file is read, which decides the names that its columns must avoid.
+/// Whether a file is read alone or as part of a partitioned copy, which determines the reserved column names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileContext {
     Standalone,
@@ -66,7 +66,7 @@ impl ColumnSource {
         }
     }
 
-    /// The name of the column if its key is not available.
+    /// The column name to use if the key itself is taken.
     #[must_use]
     pub fn prefixed_name(&self) -> String {
         match self {
@@ -166,18 +166,18 @@ impl FileContext {
 pub struct TakenNames(HashSet<String>);
 
 impl TakenNames {
-    /// These names, `time` and the partition keys.
+    /// Starts with the given names, `time` and the partition keys.
     pub fn new<'a>(names: impl Iterator<Item = &'a str>) -> Self {
         let reserved = PARTITION_KEYS.into_iter().chain([TIME]);
         Self(names.chain(reserved).map(str::to_lowercase).collect())
     }
 
-    /// Takes a name. Returns false if it was taken already.
+    /// Adds a name. Returns false if it is already in use.
     pub fn take(&mut self, name: &str) -> bool {
         self.0.insert(name.to_lowercase())
     }
 
-    /// Takes a name, with as many underscores appended as are needed to make it unique.
+    /// Adds a name, appending underscores until it is unique, and returns the result.
     pub fn take_unique(&mut self, mut name: String) -> String {
         while !self.take(&name) {
             name.push('_');

@@ -1,4 +1,4 @@
-//! The days for which there are points to export.
+//! Lists the days that have points to export.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub struct ExportDay {
     measurement: String,
     /// Formatted as `2026-01-31`.
     date: String,
-    /// The points are unchanged as long as this value is.
+    /// A fingerprint that changes whenever the day's points change.
     state: String,
 }
 
@@ -28,7 +28,7 @@ pub struct MeasurementColumns {
     pub columns: Vec<ExportColumn>,
 }
 
-/// What a copy must remember about a policy to determine, once it is dropped, which points may already have expired.
+/// What a copy records about a policy, to determine which points may already have expired if the policy is dropped.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct PolicyLifetime {
     /// The creation version, which distinguishes the policy from a later one of the same name.
@@ -53,8 +53,8 @@ pub struct ExportDays {
     unknown_measurement: bool,
 }
 
-/// For each policy of a database that has let points expire, the time in nanoseconds before which it may have. This time
-/// never decreases, even if the policy is lengthened.
+/// For each policy of a database, the time in nanoseconds before which points may have expired. Policies that never
+/// expired any are omitted. The time never decreases, even if the policy is lengthened.
 ///
 /// # Errors
 /// When the database does not exist.
@@ -75,7 +75,7 @@ pub fn expired_before(
     })
 }
 
-/// Flushes memory to files and lists the days that may have points.
+/// Flushes the memtables and lists the days that may have points.
 ///
 /// # Errors
 /// When the database does not exist, or files cannot be written.

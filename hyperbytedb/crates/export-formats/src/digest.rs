@@ -86,7 +86,7 @@ impl LineBuffer<'_> {
         }
     }
 
-    /// Adds a line for the digest of a measurement, or of the given part of it.
+    /// Adds a line with a digest. `part` identifies the series and field, and is empty for a whole measurement.
     fn push(&mut self, name: &TableName, part: &Value, digest: ValueDigest) {
         let mut line = json!({"rp": name.policy, "measurement": name.measurement});
         if let (Some(line), Some(part)) = (line.as_object_mut(), part.as_object()) {

@@ -52,10 +52,10 @@ impl ExportRequest {
     }
 }
 
-/// A table, and its name at the start of an export. A rename during the export does not affect it.
+/// A table, and the name that it had when the export started. A rename during the export does not change this name.
 type ExportedTable = (Arc<TableName>, Arc<storage::Table>);
 
-/// The database, and its selected measurements by policy and name.
+/// Returns the database and its selected tables, sorted by policy and measurement.
 fn selected_tables(
     engine: &Engine,
     request: &ExportRequest,
@@ -77,8 +77,8 @@ fn selected_tables(
     Ok((database, tables))
 }
 
-/// Returns true if the selected measurement is probably misspelt: the database has measurements, but neither has nor
-/// has renamed this one. A database without points says nothing about the names that it will have.
+/// Returns true if the selected measurement is probably misspelt: the database has measurements, but none has or had
+/// this name. For an empty database, there is no way to tell.
 #[must_use]
 pub fn is_measurement_unknown(engine: &Engine, request: &ExportRequest) -> bool {
     let Some(name) = &request.measurement else {
@@ -138,7 +138,8 @@ pub fn write_lines(
             "skipped points whose names cannot be written as line protocol"
         );
         lines.extend_from_slice(
-            format!("{SKIPPED_MARKER} {skipped} points: no form in line protocol\n").as_bytes(),
+            format!("{SKIPPED_MARKER} {skipped} points: not expressible in line protocol\n")
+                .as_bytes(),
         );
     }
     send(lines.into());

@@ -25,7 +25,7 @@ const ROWS_PER_GROUP: usize = 1 << 18;
 /// Sent if there are no points, since an empty response would indicate a failure.
 pub const NO_POINTS: &[u8] = b"no points";
 
-/// The columns of a file: those of the measurement at the time of the export.
+/// The columns of a file, taken from the measurement at the start of the export.
 struct FileColumns {
     schema: SchemaRef,
     tags: Vec<String>,

@@ -1,10 +1,10 @@
-//! Converts CSV to points. Every cell is stored, or the import says why not.
+//! Converts CSV to points. Every cell is either stored or reported with the reason why it was not.
 //!
 //! A value alone often does not show how to read it: `01/02/2026`, `1.234`, or `02:30` on the night when clocks are set
 //! back. So the whole file is read before anything is written:
 //!
-//! 1. The survey ([`CsvPlan::new`]) determines the time format, the decimal separator and the type of each field. If the
-//!    file leaves one of them open, it fails with an error that names the column and the option that resolves it.
+//! 1. The survey ([`CsvPlan::new`]) determines the time format, the decimal separator and the type of each field. If
+//!    one of them is ambiguous, it fails with an error that names the column and the option that resolves it.
 //! 2. The conversion ([`CsvPlan::points`]) turns each row into a line of line protocol, and counts the [`Overwrites`].
 //!
 //! Memory does not grow with the number of rows.
@@ -44,14 +44,14 @@ pub use points::{ConvertedRow, CsvCounts, PointReader, RowCounts};
 pub use series::format_series;
 pub use time::Occurrence;
 
-/// A UTF-8 text. It is not a type parameter, because the loops over its cells would then be compiled with the calling
-/// crate, which is optimized less.
+/// A source of UTF-8 text. It is a trait object rather than a type parameter, because generic loops over its cells
+/// would be compiled with the calling crate, which has a lower optimization level.
 pub type CsvSource<'a> = Box<dyn BufRead + 'a>;
 
-/// The options of an import. What they leave open is derived from the file if that is unambiguous.
+/// The options of an import. Unset options are inferred from the file if that is unambiguous.
 #[derive(Debug, Clone, Default)]
 pub struct CsvOptions {
-    /// The measurement of all rows, in place of the one that the file names.
+    /// The measurement of all rows, which overrides the one in the file.
     pub measurement: Option<String>,
     /// The measurement if neither the options nor the file name one.
     pub default_measurement: Option<String>,
@@ -66,9 +66,9 @@ pub struct CsvOptions {
     pub precision: Option<String>,
     /// The time zone of times that do not specify one, such as `Europe/Berlin` or `+01:00`. Defaults to UTC.
     pub zone: Option<String>,
-    /// Resolves local times that occur twice, where the order of rows does not.
+    /// Resolves local times that occur twice, if the row order does not resolve them.
     pub ambiguous_time: Option<Occurrence>,
-    /// Times are periods such as `06:00-06:15`, and points get their start.
+    /// True if times are periods such as `06:00-06:15`. Each point gets the start of its period.
     pub period_start: bool,
     /// The column names, in place of a header. A column with an empty name is skipped.
     pub columns: Vec<String>,
@@ -76,7 +76,7 @@ pub struct CsvOptions {
     pub skip_rows: u64,
     pub delimiter: Option<u8>,
     pub decimal: Option<DecimalMark>,
-    /// `(3.5)` and `3.5-` are negative numbers.
+    /// Reads `(3.5)` and `3.5-` as negative numbers.
     pub accounting: bool,
     /// Texts that mark a missing value.
     pub missing: Vec<String>,

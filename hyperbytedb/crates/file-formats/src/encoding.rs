@@ -12,7 +12,7 @@ pub fn find_encoding(name: &str) -> Option<&'static Encoding> {
     Encoding::for_label(name.trim().as_bytes())
 }
 
-/// Reads a text as UTF-8 and removes its byte order mark.
+/// Reads text as UTF-8 and removes its byte order mark.
 ///
 /// A byte order mark determines the encoding, even if the caller specifies another. Text without a mark in which every
 /// other byte is zero is UTF-16. Any other text has the specified encoding, or is passed through unchanged.
@@ -22,7 +22,7 @@ pub struct Utf8Reader<R> {
     decoder: Option<Decoder>,
     raw: Vec<u8>,
     text: Vec<u8>,
-    /// The position in `text` up to which it was returned.
+    /// The number of bytes of `text` that have been returned.
     position: usize,
     is_eof: bool,
 }

@@ -130,7 +130,7 @@ fn detect_binary_format(head: &[u8]) -> Option<UnsupportedFormat> {
     })
 }
 
-/// Recognizes markup and similar formats, with which no measurement begins.
+/// Recognizes JSON, HTML and XML. No measurement name begins like them.
 fn detect_markup_format(text: &str) -> Option<UnsupportedFormat> {
     let prefix = text
         .get(..text.floor_char_boundary(200))

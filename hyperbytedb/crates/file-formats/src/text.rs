@@ -10,8 +10,8 @@ use crate::{FileFormat, Utf8Reader, recognize};
 /// The number of bytes to inspect.
 const HEAD_BYTES: u64 = 64 << 10;
 
-/// Reads a file as UTF-8 whose lines end with a newline, whatever program wrote it. An error within the first bytes is
-/// returned only after these bytes have been read.
+/// Reads a file as UTF-8 with newline-terminated lines, whatever program wrote it. A read error within the first
+/// bytes is deferred until the bytes before it have been returned.
 pub struct TextReader<R> {
     head: Cursor<Vec<u8>>,
     deferred_error: Option<io::Error>,

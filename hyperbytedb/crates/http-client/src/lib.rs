@@ -17,7 +17,7 @@ use url::Url;
 /// Includes the TLS handshake.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The host and port of a URL. The port defaults to that of the scheme, or else to InfluxDB's.
+/// The host and port of a URL. The port defaults to the scheme's default port, or else to InfluxDB's.
 ///
 /// # Errors
 /// When the URL has no host.

@@ -1,15 +1,14 @@
-//! Futures that run to completion even if their caller goes away.
+//! Futures that run to completion even if their caller is dropped.
 
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// A future that continues on a task of its own when it is dropped before completion. While it is polled, it needs no
-/// task.
+/// A future that continues on its own task if it is dropped before completion. No task is spawned otherwise.
 pub struct DetachOnDrop<T: Send + 'static>(Option<Pin<Box<dyn Future<Output = T> + Send>>>);
 
 impl<T: Send + 'static> DetachOnDrop<T> {
-    /// Wraps `work`, which completes once it was polled, even if the caller is dropped.
+    /// Wraps `work`. Once polled, it runs to completion even if the caller is dropped.
     pub fn new(work: impl Future<Output = T> + Send + 'static) -> Self {
         Self(Some(Box::pin(work)))
     }

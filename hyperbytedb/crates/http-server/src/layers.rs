@@ -1,6 +1,6 @@
-//! The tower layers that every request passes before it is answered. Each layer is generic over its inner service;
-//! `app` defines their order. A limit that rejects a request fails with an error type of its own, and a single table in
-//! `http` maps these errors to responses.
+//! The tower layers that every request passes through. Each layer is generic over its inner service; `app` defines
+//! their order. A layer that rejects a request returns its own error type, and a single table in `http` maps these
+//! errors to responses.
 
 mod authenticate;
 mod authorize;
@@ -62,7 +62,7 @@ pub struct PeerCertificate(pub Arc<[u8]>);
 pub enum RequestClass {
     /// Health checks. They are never rejected, since a monitor must get a response even from an overloaded node.
     Probe,
-    /// Writes. They have limits of their own, so that queries cannot block them.
+    /// Writes. They have separate limits, so that queries cannot block them.
     Write,
     /// Replication from other nodes. Limits for clients do not apply: each node has only one such request in flight,
     /// and retries it until it is accepted.

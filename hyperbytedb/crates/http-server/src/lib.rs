@@ -1,5 +1,5 @@
 //! An HTTP server without routes: [`server`] accepts and serves connections, and [`layers`] has the middleware that
-//! every request passes.
+//! every request passes through.
 
 pub mod detach;
 pub mod layers;

@@ -1,9 +1,9 @@
-//! The network side of the server: listeners, TLS, and the limits of connections.
+//! The network side of the server: listeners, TLS, and connection limits.
 //!
 //! `accept` accepts connections and spawns a task for each. `connection` serves a connection and closes it when
-//! `activity` reports a timeout. `request_head` parses request heads before the HTTP library does, `connection_limit` bounds
-//! the number of connections, and `tls` holds the current certificates. None of these modules knows the service that
-//! answers the requests.
+//! `activity` reports a timeout. `request_head` parses request heads before the HTTP library does, `connection_limit`
+//! bounds the number of connections, and `tls` holds the current certificates. None of these modules depends on the
+//! service that handles the requests.
 //!
 //! The timeouts for an incomplete head, an idle connection and an unread response are enforced here and not in a layer,
 //! because only the connection sees bytes that are not yet a request.

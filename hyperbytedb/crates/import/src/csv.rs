@@ -28,11 +28,11 @@ pub struct CsvArguments {
     time: Vec<String>,
     /// Format of times.
     ///
-    /// `dmy`, `mdy` or `ymd` (order in dates), `s`, `ms`, `us` or `ns` (since 1970), `days` (of a spreadsheet), or a
-    /// pattern such as `%d.%m.%Y %H:%M` or `dd.MM.yyyy HH:mm`.
+    /// `dmy`, `mdy` or `ymd` (order of day, month and year), `s`, `ms`, `us` or `ns` (since 1970), `days` (spreadsheet
+    /// serial dates), or a pattern such as `%d.%m.%Y %H:%M` or `dd.MM.yyyy HH:mm`.
     #[arg(long)]
     time_format: Option<String>,
-    /// Time zone of times without one, such as `Europe/Berlin` or `-05:00` (default: UTC)
+    /// Time zone for timestamps that have none, such as `Europe/Berlin` or `-05:00` (default: UTC)
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
     timezone: Option<String>,
     /// How to resolve a local time that occurs twice (DST) if the row order does not decide: `earlier` or `later`
@@ -124,7 +124,7 @@ fn parse_types(list: &str) -> Result<FieldTypes, &'static str> {
 }
 
 impl CsvArguments {
-    /// Returns true if the options say that the file is CSV, whatever it looks like.
+    /// Returns true if the options force the file to be read as CSV, whatever its content.
     pub fn forces_csv(&self) -> bool {
         self.csv || self.measurement.is_some()
     }

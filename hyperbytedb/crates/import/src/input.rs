@@ -39,7 +39,7 @@ impl InputFile {
         }
     }
 
-    /// A file that was received, with its name; the name is empty if it is unknown.
+    /// Wraps an uploaded file. `name` is empty if the file name is unknown.
     ///
     /// # Errors
     /// When there is no disk space for a copy.
@@ -57,7 +57,7 @@ impl InputFile {
         })
     }
 
-    /// The name in error messages.
+    /// The name to use in error messages.
     pub fn name(&self) -> String {
         match self.path.to_str() {
             Some("-") => "standard input".to_string(),
@@ -66,7 +66,7 @@ impl InputFile {
         }
     }
 
-    /// The name of the file without its directory and extensions; `None` for a pipe, whose name means nothing.
+    /// The name of the file without its directory and extensions; `None` for a pipe, whose name is meaningless.
     pub fn stem(&self) -> Option<String> {
         let is_pipe = self.path == Path::new("-")
             || self.path.starts_with("/dev/fd")

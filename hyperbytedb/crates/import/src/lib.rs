@@ -155,7 +155,7 @@ struct DetectedInput<'a> {
     records: &'a mut dyn RecordSource,
     /// The length of the file in bytes, if known.
     length: Option<u64>,
-    /// The unit of times.
+    /// The timestamp precision.
     precision: &'a str,
     /// Notes on the columns for the user.
     notes: Vec<String>,
@@ -195,7 +195,7 @@ impl ImportCommand {
             .unwrap_or(Path::new("-"))
     }
 
-    /// The unit of the times in line protocol.
+    /// The timestamp precision for line protocol.
     fn precision(&self) -> &str {
         self.precision.as_deref().unwrap_or("ns")
     }
@@ -219,7 +219,7 @@ impl ImportCommand {
         })
     }
 
-    /// Recognizes the format of a file and passes on its points.
+    /// Recognizes the format of a file and passes its records to `consume`.
     fn read(
         &self,
         input: &mut InputFile,
@@ -255,7 +255,7 @@ impl ImportCommand {
         })
     }
 
-    /// Decides between CSV and line protocol. Fails for other formats, and if the command or its options do not fit.
+    /// Decides between CSV and line protocol. Fails for other formats, or if the command or options do not match.
     fn is_csv(&self, input: &InputFile, text: &InputText) -> Result<bool, CommandError> {
         let is_csv = match text.format {
             FileFormat::Unsupported(other) => {
@@ -293,7 +293,7 @@ impl ImportCommand {
         ProgressFile::open(self.path(), self.database.as_deref(), &options)
     }
 
-    /// Writes all points from a position on, and prints the summary.
+    /// Writes all points starting at a checkpoint, and prints the summary.
     fn write(
         &self,
         records: &mut dyn RecordSource,
@@ -371,7 +371,7 @@ impl ImportCommand {
     }
 }
 
-/// What an import has not stored.
+/// The failures of an import.
 struct ImportOutcome {
     rejected_lines: u64,
     read_failures: ReadFailures,
@@ -424,7 +424,7 @@ impl ImportOutcome {
 /// Writes line protocol that does not come from a file. Returns the number of rejected lines.
 ///
 /// # Errors
-/// When the text cannot be read to its end, or the node does not answer for a long time.
+/// When the text cannot be read to its end, or the node does not respond for a long time.
 pub fn import_lines(connection: &Connection, text: &mut dyn BufRead) -> Result<u64, CommandError> {
     let import = ImportCommand::with_connection(connection.clone());
     let ImportOutcome {

@@ -37,7 +37,7 @@ pub trait RecordSource {
     /// When the file cannot be read.
     fn skip_to(&mut self, position: FilePosition) -> io::Result<()>;
 
-    /// If the file is CSV, reads it to its end and accounts for its rows.
+    /// If the file is CSV, reads it to its end and returns its row counts.
     ///
     /// # Errors
     /// When the file cannot be read.
@@ -49,7 +49,7 @@ pub trait RecordSource {
 /// The maximum length of a point with line breaks in a string.
 const MAX_POINT_BYTES: usize = 1 << 20;
 
-/// The lines of a text.
+/// Reads records from line protocol.
 pub struct LineRecords<'a> {
     text: &'a mut dyn BufRead,
     /// Lines that were read ahead while looking for the end of a string, and must be read again.
@@ -107,7 +107,7 @@ impl<'a> LineRecords<'a> {
                 return Ok(true);
             }
         }
-        // The quotation mark is never closed, so the following lines stand on their own.
+        // The quotation mark is never closed, so the following lines are parsed separately.
         let mut lookahead = points.split_off(first_line_end);
         self.pushed_back.read_to_end(&mut lookahead)?;
         self.pushed_back = Cursor::new(lookahead);

@@ -15,11 +15,11 @@ use parking_lot::{Condvar, Mutex};
 
 use super::progress::{Checkpoint, ProgressFile};
 
-/// A series and one of its fields.
+/// The hashes of a series and of one of its fields.
 type SeriesField = (u64, u64);
-/// Represents the fields of a line that has several.
+/// The field hash for a line with several fields.
 const MULTIPLE_FIELDS: u64 = 0;
-/// Represents any field of lines that have only one.
+/// A wildcard field hash that matches every line with a single field.
 const ANY_SINGLE_FIELD: u64 = 1;
 
 /// The time range of some points.
@@ -48,7 +48,7 @@ pub struct BatchDependencies {
     hasher: RandomState,
     /// The maximum number of pending batches.
     window: u64,
-    /// The batch at which `old` is discarded.
+    /// The batch number at which `current` becomes `previous` and the older ranges are discarded.
     rotate_at: u64,
     current: PendingRanges,
     previous: PendingRanges,
@@ -56,8 +56,8 @@ pub struct BatchDependencies {
     batch_ranges: HashMap<SeriesField, TimeSpan, RandomState>,
     /// The time range of the last lines, which is not yet in `batch_ranges`.
     latest: Option<(SeriesField, TimeSpan)>,
-    /// The key and hash of the last line's measurement and tags, which the next line often repeats. The same for its
-    /// field.
+    /// The last line's series key and its hash, cached because the next line often repeats it. `last_field` does the
+    /// same for the field name.
     last_series: (Vec<u8>, u64),
     last_field: (Vec<u8>, u64),
 }
@@ -159,7 +159,7 @@ impl BatchDependencies {
         sum
     }
 
-    /// Hashes a text, independent of escapes.
+    /// Hashes a name, ignoring escapes.
     fn hash_name(&self, text: &[u8]) -> u64 {
         if memchr::memchr(b'\\', text).is_none() {
             return self.hasher.hash_one(text);
@@ -169,7 +169,7 @@ impl BatchDependencies {
             .hash_one(unescaped.collect::<Vec<u8>>().as_slice())
     }
 
-    /// Hashes the field of a line, given the text from its fields on.
+    /// Hashes the field of a line, given the text that starts at its field set.
     fn hash_field(&mut self, fields: &[u8]) -> u64 {
         let equals =
             memchr_iter(b'=', fields).find(|&index| index == 0 || fields[index - 1] != b'\\');
@@ -330,7 +330,7 @@ mod tests {
         );
     }
 
-    /// Sorted by time, as agents write, and by series and field, as influx_inspect does.
+    /// Covers files sorted by time, as agents write them, and by series and field, as influx_inspect exports them.
     #[test]
     fn time_ordered_batches_do_not_wait() {
         let by_time = (0..5000).map(|n| format!("m,h={} v=1,w=2 {}\n", n % 7, n / 7));

@@ -29,8 +29,8 @@ pub struct Checkpoint {
     /// The database in the file that `--db` replaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// True if `--db` has supplied the database of points that preceded every `# CONTEXT-DATABASE`. It is then only a
-    /// default, and later points go where the file says.
+    /// True if `--db` supplied the database for points before the first `# CONTEXT-DATABASE`. It is then only a
+    /// default, and later points go to the database that the file names.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub used_default: bool,
     /// The retention policy in the file that `--rp` replaces.
@@ -106,7 +106,7 @@ impl ProgressFile {
         let fingerprint = FileFingerprint::from_file(file)?;
         let saved: Option<SavedProgress> = match fs::read(&path) {
             // A power loss may have truncated the progress file. The import then starts over, which is harmless because
-            // points are idempotent.
+            // writes are idempotent.
             Ok(text) => serde_json::from_slice(&text).ok(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),

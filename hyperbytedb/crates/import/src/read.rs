@@ -42,17 +42,17 @@ struct BatchReader<'a> {
     next_batch: u64,
     progress: Shown,
     failures: ReadFailures,
-    /// True if the user was told that points go to another target than the file says.
+    /// True if the user has been warned that the file's `# CONTEXT-` directives are ignored.
     has_warned: bool,
     /// The start of the period in which `queued_lines` lines were queued.
     started_at: Instant,
     queued_lines: u64,
 }
 
-/// Reads a file from a checkpoint on and queues its points in batches.
+/// Reads a file from a checkpoint onwards and queues its points in batches.
 ///
 /// # Errors
-/// When the node does not answer, or the file sets no target for its points.
+/// When the node does not respond, or the file sets no target for its points.
 pub fn read_all(
     import: &ImportCommand,
     records: &mut dyn RecordSource,
@@ -67,7 +67,7 @@ pub fn read_all(
         shared,
         session: import.connection.session()?,
         batches,
-        // The batches in the queue, equally many being sent, and the one being filled.
+        // The window covers the queued batches, as many in flight, and the one being filled.
         dependencies: BatchDependencies::new(2 * import.workers.max(1) as u64 + 2),
         checkpoint: Checkpoint {
             database: checkpoint.database.or(import.database.clone()),
@@ -200,7 +200,7 @@ impl BatchReader<'_> {
         }
     }
 
-    /// `None` if points go where the file says.
+    /// The redirect to `--db`; `None` if points go to the database that the file names.
     fn redirect(&mut self) -> Option<DatabaseRedirect<'_>> {
         let target = self.import.database.as_deref()?;
         let source = &mut self.checkpoint.source;

@@ -1,9 +1,9 @@
-//! `import --db`: sends the contents of an export to another database than the one that the file names.
+//! `import --db`: redirects the contents of an export to a database other than the one that the file names.
 
 use influxql::ast::Statement;
 use influxql::parse_query;
 
-/// Why a part of a file cannot follow `--db` or `--rp`.
+/// The reason why `--db` or `--rp` cannot be applied to a part of a file.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RedirectError {
     #[error(
@@ -20,7 +20,7 @@ pub enum RedirectError {
     Statement(String),
 }
 
-/// Replaces the database of a file by another one.
+/// Replaces the database that a file names with another one.
 pub struct DatabaseRedirect<'a> {
     pub target: &'a str,
     /// The database that the file has named so far.
@@ -28,7 +28,7 @@ pub struct DatabaseRedirect<'a> {
 }
 
 impl DatabaseRedirect<'_> {
-    /// The database that takes the place of one in the file.
+    /// Maps a database name in the file to the target database.
     pub fn map_database(&mut self, name: &str) -> Result<String, RedirectError> {
         let source = self.source.get_or_insert_with(|| name.to_string());
         if source != name {
@@ -40,9 +40,9 @@ impl DatabaseRedirect<'_> {
         Ok(self.target.to_string())
     }
 
-    /// The text to run in place of a line of statements.
+    /// Rewrites a line of statements to use the target database.
     pub fn rewrite_statements(&mut self, text: &str) -> Result<String, RedirectError> {
-        // The node has the same parser, and reports the error.
+        // The node uses the same parser and will report the error.
         let Ok(original) = parse_query(text) else {
             return Ok(text.to_string());
         };
@@ -66,7 +66,7 @@ impl DatabaseRedirect<'_> {
             };
             *name = self.map_database(name)?;
         }
-        // Printing would redact a password.
+        // Keep the original text if nothing changed, because formatting a statement redacts its password.
         Ok(if query == original {
             text.to_string()
         } else {

@@ -1,4 +1,4 @@
-//! Collects rejected lines: their number, reasons and positions.
+//! Collects rejected lines: their count, reasons and positions.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -10,10 +10,10 @@ use client::output::{format_count, warn};
 const MAX_PRINTED_REASONS: usize = 10;
 /// The number of distinct reasons to track.
 const MAX_REASONS: usize = 1000;
-/// The number of requests that are split and retried to locate rejected lines.
+/// The maximum number of requests that are split and retried to locate rejected lines.
 const MAX_BISECTIONS: u32 = 2000;
 
-/// The lines that were rejected for a reason.
+/// Statistics on the lines that were rejected for one reason.
 struct ReasonStats {
     /// The first such line.
     first_line: u64,
@@ -23,7 +23,7 @@ struct ReasonStats {
 /// All rejected lines.
 #[derive(Default)]
 pub struct RejectedLines {
-    /// The file that collects them.
+    /// The `--rejected` file, to which the lines are written.
     file: Option<File>,
     reasons: HashMap<String, ReasonStats>,
     line_count: u64,
@@ -78,7 +78,7 @@ impl RejectedLines {
         file.write_all(text)
     }
 
-    /// The first reasons, each with its first line and the number of its lines.
+    /// The earliest reasons, as first line, line count and message.
     pub fn first_reasons(&self) -> Vec<(u64, u64, String)> {
         let reasons = self.reasons.iter();
         let mut reasons: Vec<_> = reasons

@@ -31,9 +31,9 @@ pub struct ImportBatch {
 /// A line of a batch.
 #[derive(Clone, Copy)]
 pub struct BatchLine {
-    /// Its end in the text.
+    /// The offset of its end in the batch's text.
     pub end: usize,
-    /// Its number in the file.
+    /// Its line number in the file.
     pub number: u64,
 }
 
@@ -78,7 +78,7 @@ impl ImportState {
         }
     }
 
-    /// Records rejected lines of a text.
+    /// Records rejected lines.
     pub fn reject(
         &self,
         reason: &str,
@@ -108,12 +108,12 @@ pub fn send_all(connection: &Connection, queue: &Receiver<ImportBatch>, shared: 
         fatal_error.get_or_insert(error);
         drop(fatal_error);
         shared.completion.abort();
-        // Drain the queue, so that the reader does not block for ever.
+        // Drain the queue, so that the reader does not block forever.
         queue.iter().for_each(drop);
     }
 }
 
-/// Sends a body to a path and returns the node's decision.
+/// Sends a body to a path and returns the node's response.
 pub type PostFn<'a> = dyn FnMut(&str, &Bytes) -> Result<WriteResponse, ConnectionError> + 'a;
 
 pub struct BatchSender<'a> {
@@ -141,7 +141,7 @@ impl BatchSender<'_> {
     }
 
     /// Writes lines; `start` is the offset of the first one in the text. If only some lines of a request are rejected,
-    /// it is repeated in halves, so that the user learns which lines are wrong. Repeating points is harmless.
+    /// it is split in half and retried, so that the user learns which lines are invalid. Writes are idempotent.
     pub fn write_lines(
         &mut self,
         path: &str,

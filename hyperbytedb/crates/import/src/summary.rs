@@ -1,4 +1,4 @@
-//! Accounts for the rows and values of a CSV file after an import.
+//! Summarizes the rows and values of a CSV file after an import.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use file_formats::csv::CsvCounts;
 use points::{DecodeOptions, decode};
 use serde::Serialize;
 
-/// The lines that were sent and that the node rejected.
+/// Counts of the lines and values that the node rejected.
 #[derive(Debug, Default)]
 pub struct NodeRejections {
     lines: u64,
@@ -17,7 +17,7 @@ pub struct NodeRejections {
 }
 
 impl NodeRejections {
-    /// Records that the node rejected this many lines of a request.
+    /// Records that the node rejected some lines of a request.
     pub fn add(&mut self, rejected: u64, request: &[u8]) {
         self.lines += rejected;
         let decoded = decode(request, &DecodeOptions::default());
@@ -82,7 +82,7 @@ impl CsvSummary {
         }
     }
 
-    /// Advice on rejected lines that the node's reason does not give.
+    /// Extra advice on rejected lines, beyond the reason that the node gives.
     pub fn advice(&self) -> Option<&'static str> {
         self.has_rejected_unsigned.then_some(
             "the file has unsigned integers, which a node rejects as \"invalid number\" unless write.unsigned_integers is set; \
@@ -120,7 +120,7 @@ impl fmt::Display for CsvSummary {
     }
 }
 
-/// What an import of the file would not store.
+/// Warnings about the data that an import of the file would not store.
 pub fn dry_run_warnings(counts: &CsvCounts) -> Vec<String> {
     let invalid = counts.rows.rows - counts.rows.converted_rows - counts.rows.empty_rows;
     let invalid = (invalid > 0).then(|| {

@@ -1,4 +1,4 @@
-//! Imports a file that was received over HTTP, with the options and the code of `hyperbytedb import`.
+//! Imports a file that was received over HTTP, reusing the options and the implementation of `hyperbytedb import`.
 
 use bytes::Bytes;
 use clap::{Args, Command, FromArgMatches};
@@ -15,7 +15,7 @@ use super::send::{BatchLine, BatchSender, ImportState};
 use super::summary::{CsvSummary, dry_run_warnings};
 use super::{DetectedInput, ImportCommand};
 
-/// The options of `hyperbytedb import` that say how a file is read.
+/// The options of `hyperbytedb import` that control how a file is read.
 pub const UPLOAD_OPTIONS: [&str; 17] = [
     "precision",
     "encoding",
@@ -39,19 +39,19 @@ pub const UPLOAD_OPTIONS: [&str; 17] = [
 const FLAGS: [&str; 3] = ["csv", "period-start", "accounting"];
 /// The number of points in a dry run.
 const PREVIEW_POINTS: usize = 100;
-/// The size of a write.
+/// The target size of each write request.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// A received file.
+/// An uploaded file.
 pub struct FileUpload {
     /// The name of the file, which gives the default measurement; empty if it is unknown.
     pub name: String,
     pub content: Bytes,
-    /// Some of [`UPLOAD_OPTIONS`] with their values.
+    /// A subset of [`UPLOAD_OPTIONS`] with their values.
     pub options: Vec<(String, String)>,
 }
 
-/// The outcome for the lines of a file.
+/// The result of importing or previewing an uploaded file.
 #[derive(Debug, Default, Serialize)]
 pub struct UploadResult {
     /// The first points as line protocol, in a dry run.
@@ -68,13 +68,13 @@ pub struct UploadResult {
 /// Why lines were rejected.
 #[derive(Debug, Serialize)]
 pub struct RejectionReason {
-    /// The first of them.
+    /// The number of the first line rejected for this reason.
     pub line: u64,
     pub lines: u64,
     pub reason: String,
 }
 
-/// Writes lines, whose times are in the given unit, and returns the node's decision.
+/// Writes lines with the given timestamp precision and returns the node's response.
 pub type WriteFn<'a> = dyn FnMut(&str, &Bytes) -> WriteResponse + 'a;
 
 impl FileUpload {
@@ -145,7 +145,7 @@ impl FileUpload {
         })
     }
 
-    /// Writes all points. `write` gets the unit of their times, and lines.
+    /// Writes all points. `write` is called with the timestamp precision and a batch of lines.
     ///
     /// # Errors
     /// Like [`FileUpload::preview`], and when nothing can be written.

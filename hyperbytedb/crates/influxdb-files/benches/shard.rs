@@ -15,25 +15,25 @@ mod encode;
 #[allow(dead_code)]
 mod protobuf;
 
-/// As in the program.
+/// The same allocator as the server binary.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const SERIES: usize = 200;
 const FIELDS: usize = 10;
 const ROWS: usize = 10_000;
-/// How many values InfluxDB puts into a block.
+/// The number of values in an InfluxDB block.
 const BLOCK_VALUES: usize = 1_000;
 
 #[derive(Debug, Clone, Copy)]
 enum ValuePattern {
-    /// Numbers that go up and down a little.
+    /// A random walk with small steps.
     Integers,
-    /// Counters that seldom stand still.
+    /// Counters that almost always increase.
     Counters,
-    /// Readings with one digit behind the point.
+    /// Readings with one decimal place.
     Floats,
-    /// Floats of which all digits differ.
+    /// Random floats that compress poorly.
     Noise,
 }
 
@@ -62,7 +62,7 @@ fn read(bencher: Bencher, pattern: ValuePattern) {
         });
 }
 
-/// Makes an InfluxDB with one shard, which has a row every ten seconds.
+/// Creates an InfluxDB directory with one shard, which has a row every ten seconds.
 fn create_shard(directory: &TempDir, pattern: ValuePattern) -> Shard {
     let path = |name: &str| directory.path().join(name);
     let shard_dir = path("data/db/autogen/1");
@@ -123,7 +123,7 @@ fn create_shard(directory: &TempDir, pattern: ValuePattern) -> Shard {
     shards.pop().expect("a shard")
 }
 
-/// The values of a block, from a generator that always gives the same.
+/// Generates the values of a block deterministically.
 fn generate_values(pattern: ValuePattern, rng_state: &mut u64) -> Values {
     let mut next = || {
         *rng_state = rng_state

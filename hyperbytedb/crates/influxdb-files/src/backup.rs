@@ -4,9 +4,9 @@
 //! `-since`, `-start`, `-end` and `-skip-errors` have left out must be inferred:
 //!
 //! - A backup has an archive for each shard that the server has open, even an empty one. A retention policy that no
-//!   backup reaches ([`BackupScope`]) is left out, with a warning.
+//!   backup covers ([`BackupScope`]) is skipped with a warning.
 //! - In any other policy, a shard without an archive was never written to ([`crate::precreation`]) or is missing.
-//! - [`base`] finds the shards whose oldest archive may be only a part of them.
+//! - [`base`] finds the shards whose oldest archive may be incomplete.
 //! - [`chain`] applies the later archives of a shard to the oldest.
 
 mod archive;
@@ -30,13 +30,13 @@ use archive::{ArchiveHead, ShardArchive};
 
 const MULTIPLE_BACKUPS_WARNING: &str = "the directory contains several backups, which are applied in order; they do not record removed files, so points deleted in between may reappear, and a gap in the sequence may go unnoticed: use one full backup or the data directory for the final run";
 
-/// What a directory of backups holds, in either format.
+/// The contents of a backup directory, in either format.
 #[derive(Debug)]
 struct BackupContents {
     /// From the newest backup.
     meta: MetaDb,
     meta_taken_at: i64,
-    /// By shard ID, which no two databases share. The newest one comes last.
+    /// Keyed by shard ID, which is unique across databases. The archives of a shard are sorted oldest first.
     archives: HashMap<u64, Vec<ShardArchive>>,
     unread: Vec<UnreadPath>,
     warnings: Vec<String>,
@@ -82,7 +82,7 @@ impl BackupContents {
         let deleted: HashMap<u64, bool> =
             shards.map(|shard| (shard.id, shard.is_deleted)).collect();
         self.archives.retain(|id, archives| {
-            // A backup takes `meta.db` first, and then the shards that are in it by then.
+            // A backup copies `meta.db` first, and then the shards that exist at that time.
             let is_newer = *id > self.meta.max_shard_id
                 || archives.iter().any(|archive| archive.is_from_newest_backup);
             let reason = match deleted.get(id) {
@@ -169,8 +169,8 @@ fn locate_archives(
     }
 }
 
-/// What the backups cover, as far as their archives show. One that spans databases was not restricted, and one
-/// that spans retention policies was at most restricted to their database.
+/// The databases and policies that the backups cover, inferred from their archives. A backup that spans several
+/// databases was unrestricted; one that spans several retention policies covers at least their whole database.
 #[derive(Debug, Default)]
 struct BackupScope<'a> {
     is_unrestricted: bool,
@@ -212,7 +212,7 @@ fn check_same_server(
     older: Result<MetaDb, Error>,
     directory: &Path,
 ) -> Result<(), Error> {
-    // Nothing else is needed of an older `meta.db`, so it may be missing or corrupt.
+    // An older `meta.db` is needed only for this check, so it may be missing or corrupt.
     if older.is_ok_and(|older| older.schema.cluster_id != newest.schema.cluster_id) {
         let path = directory.to_path_buf();
         return Err(Error::MixedServers { path });
@@ -220,7 +220,7 @@ fn check_same_server(
     Ok(())
 }
 
-/// The sorted names in a directory. A file has none.
+/// The sorted entry names of a directory; empty if the path is not a directory.
 pub(crate) fn file_names(path: &Path) -> Result<Vec<String>, Error> {
     if !path.is_dir() {
         return Ok(Vec::new());

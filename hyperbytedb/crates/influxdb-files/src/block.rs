@@ -25,7 +25,7 @@ impl FieldPoints {
         self.values.clear();
     }
 
-    /// Replaces the points by those of a block. Returns how many strings were not UTF-8.
+    /// Replaces the points with those of a block. Returns the number of invalid UTF-8 strings.
     pub fn decode(&mut self, block: &[u8], buffer: &mut Vec<u8>) -> Result<usize, CorruptionKind> {
         let (field_type, mut rest) = block.split_first().ok_or(CorruptionKind::Truncated)?;
         if usize::from(*field_type) != self.values.field_type() as usize {
@@ -62,7 +62,7 @@ impl FieldPoints {
         self.values.append(&other.values, range);
     }
 
-    /// Whether there may be no room for the points of another block.
+    /// Whether the points of another block might not fit.
     pub fn is_full(&self) -> bool {
         self.times.len() > MAX_BLOCK_VALUES
             || self.values.string_bytes() > string::MAX_BLOCK_BYTES / 2
@@ -82,7 +82,7 @@ impl FieldPoints {
         }
     }
 
-    /// Removes the points in ranges of time. Both ends belong to a range, and ranges are in the order of their starts.
+    /// Removes the points in the given time ranges, which are inclusive and sorted by start.
     pub fn delete(&mut self, ranges: &[(i64, i64)]) {
         let (Some(first), Some(last)) = (self.times.first(), self.times.last()) else {
             return;

@@ -1,5 +1,5 @@
 //! The TSM encodings of timestamps and of each value type. Every decoder takes the expected number of values,
-//! overwrites its output, and allocates no more than that number or the input justifies.
+//! overwrites its output, and bounds its allocations by that number or by the input size.
 
 pub(crate) mod boolean;
 pub(crate) mod float;
@@ -13,7 +13,7 @@ use crate::CorruptionKind;
 /// The maximum number of values in a block. InfluxDB writes 1,000, or 10,000 when it compacts aggressively.
 pub(crate) const MAX_BLOCK_VALUES: usize = 1 << 20;
 
-/// How times and integers are encoded, in the high half of the first byte.
+/// The encodings of timestamps and integers, stored in the high four bits of the first byte.
 const RAW: u8 = 0;
 const PACKED: u8 = 1;
 const RUN_LENGTH: u8 = 2;
@@ -24,7 +24,7 @@ fn split_header(bytes: &[u8]) -> Result<(u8, &[u8]), CorruptionKind> {
     Ok((*first, rest))
 }
 
-/// The data after the first byte of floats, booleans and strings, which have one encoding each.
+/// Checks and removes the header byte of floats, booleans and strings, which have only one encoding each.
 fn strip_header(bytes: &[u8]) -> Result<&[u8], CorruptionKind> {
     match split_header(bytes)? {
         (first, rest) if first >> 4 == 1 => Ok(rest),
@@ -32,16 +32,16 @@ fn strip_header(bytes: &[u8]) -> Result<&[u8], CorruptionKind> {
     }
 }
 
-/// Takes eight bytes from the front.
+/// Consumes a big-endian 64-bit word.
 fn take_word(bytes: &mut &[u8]) -> Result<u64, CorruptionKind> {
     let (word, rest) = bytes.split_first_chunk().ok_or(CorruptionKind::Truncated)?;
     *bytes = rest;
     Ok(u64::from_be_bytes(*word))
 }
 
-/// Takes a number of variable length from the front, as Go's `binary.Uvarint` reads it.
+/// Consumes a varint, like Go's `binary.Uvarint`.
 pub(crate) fn take_varint(bytes: &mut &[u8]) -> Result<u64, CorruptionKind> {
-    // Ten bytes hold any number, so with that many the only fault is an overflow.
+    // Any varint fits into ten bytes, so with that many available the only possible error is an overflow.
     let is_short = bytes.len() < 10;
     prost::encoding::decode_varint(bytes).map_err(|_| {
         if is_short {
@@ -52,7 +52,7 @@ pub(crate) fn take_varint(bytes: &mut &[u8]) -> Result<u64, CorruptionKind> {
     })
 }
 
-/// The words of eight bytes in `bytes`.
+/// Splits `bytes` into big-endian 64-bit words.
 fn words(bytes: &[u8]) -> Result<impl ExactSizeIterator<Item = u64>, CorruptionKind> {
     let (words, rest) = bytes.as_chunks::<8>();
     if !rest.is_empty() {
@@ -61,7 +61,7 @@ fn words(bytes: &[u8]) -> Result<impl ExactSizeIterator<Item = u64>, CorruptionK
     Ok(words.iter().map(|word| u64::from_be_bytes(*word)))
 }
 
-/// A signed number from one whose lowest bit is the sign.
+/// Decodes a zigzag-encoded integer, whose lowest bit is the sign.
 fn zigzag(value: u64) -> i64 {
     (value >> 1) as i64 ^ -((value & 1) as i64)
 }

@@ -1,4 +1,4 @@
-//! The data of an InfluxDB: its schema, and its shards to be read one by one.
+//! The data of an InfluxDB instance: its schema, and its shards, which are read one at a time.
 
 use std::collections::HashSet;
 use std::fs;
@@ -18,19 +18,19 @@ pub struct Dataset {
     pub shards: Vec<Shard>,
     /// Everything found that is not in `shards`.
     pub unread: Vec<UnreadPath>,
-    /// The time whose state a backup shows, in nanoseconds since 1970: of several backups, the oldest one that is the
-    /// newest of some shard. Without `-portable` it is a modification time, which copying may have changed. `None` for
-    /// directories.
+    /// When the backup was taken, in nanoseconds since 1970; `None` for directories. With several backups, this is the
+    /// earliest time among the shards' newest archives. Without `-portable` it is a modification time, which copying
+    /// may have changed.
     pub taken_at: Option<i64>,
-    /// What the user should know, although nothing is known to be lost.
+    /// Warnings for the user that do not indicate a known loss.
     pub warnings: Vec<String>,
-    /// Databases and retention policies.
+    /// The retention policies whose shards may be incomplete, as database and policy name.
     pub(crate) incomplete: HashSet<(String, String)>,
 }
 
 impl Dataset {
-    /// Whether `shards` is known to have all that InfluxDB held of a retention policy. Since every source has all of
-    /// `meta.db`, this is so for a policy that has no shards there or does not exist.
+    /// Whether `shards` is known to contain all data of a retention policy. Every source has a complete `meta.db`, so
+    /// this is also true for a policy that has no shards or does not exist.
     #[must_use]
     pub fn is_complete(&self, database: &str, policy: &str) -> bool {
         let is_meta_reliable = |unread: &UnreadPath| {
@@ -54,7 +54,7 @@ pub struct UnreadPath {
 }
 
 impl UnreadPath {
-    /// Whether points that InfluxDB would show may be here. Those that it has dropped or expired are no loss.
+    /// Whether the path may hold points that InfluxDB would return. Dropped or expired points do not count as a loss.
     #[must_use]
     pub fn is_loss(&self) -> bool {
         !matches!(self.reason, UnreadReason::NotInMeta | UnreadReason::Expired)
@@ -92,7 +92,7 @@ pub fn open(source: &InfluxSource) -> Result<Dataset, Error> {
     }
 }
 
-/// In nanoseconds since 1970.
+/// The modification time, in nanoseconds since 1970.
 pub(crate) fn modified_at(metadata: &fs::Metadata) -> i64 {
     let seconds = metadata.mtime().saturating_mul(1_000_000_000);
     seconds.saturating_add(metadata.mtime_nsec())
@@ -102,7 +102,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Error> {
     fs::read(path).map_err(Error::read(path))
 }
 
-/// The error of a schema that cannot be read.
+/// Maps an error to [`Error::MetadataCorrupt`] for `path`.
 pub(crate) fn metadata_corrupt<E: ToString>(path: &Path) -> impl FnOnce(E) -> Error {
     let path = path.to_path_buf();
     move |error| Error::MetadataCorrupt {

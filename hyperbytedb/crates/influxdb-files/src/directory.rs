@@ -1,5 +1,5 @@
-//! The data directories of an InfluxDB: `DATABASE/POLICY/SHARD` with TSM files, and the same below another directory
-//! with the write-ahead log.
+//! The data directories of an InfluxDB: `DATABASE/POLICY/SHARD` with TSM files, and the same layout under the WAL
+//! directory.
 
 mod running;
 
@@ -68,7 +68,7 @@ fn warnings(meta: &Path, data: &Path, wal: &Path) -> Vec<String> {
     warnings
 }
 
-/// The live ones among the shards of a retention policy. `roots` are the data and the WAL directory.
+/// Finds the live shards of a retention policy. `roots` are the data and the WAL directory.
 fn find_shards(
     policy: &[ShardMeta],
     roots: [&Path; 2],
@@ -128,7 +128,7 @@ fn find_unread(data: &Path, meta: &MetaDb) -> Result<Vec<UnreadPath>, Error> {
     let mut unread = Vec::new();
     for database in list_directory(data)? {
         for policy in list_directory(&database.path)? {
-            // Not a policy, but the numbers of series.
+            // This directory holds the series file, not a retention policy.
             if policy.path.ends_with("_series") {
                 continue;
             }
@@ -148,8 +148,8 @@ fn find_unread(data: &Path, meta: &MetaDb) -> Result<Vec<UnreadPath>, Error> {
     Ok(unread)
 }
 
-/// Opens the files of a shard. Open files stay readable when InfluxDB removes them, so that it is enough to see that
-/// there are the same ones before and after.
+/// Opens the files of a shard. Open files stay readable after InfluxDB removes them, so it is enough to check that the
+/// directory listing is the same before and after.
 pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
     let before = (list_directory(data)?, list_directory(wal)?);
     let mut corruptions = find_gaps((data, &before.0), (wal, &before.1))?;
@@ -193,8 +193,8 @@ pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
     ))
 }
 
-/// What a shard is known to lack, given its two directories and their entries. InfluxDB creates both whenever it opens a
-/// shard, so a missing one is not an empty one. It is an error if the other has nothing to read either.
+/// Reports the missing parts of a shard, given its two directories and their entries. InfluxDB creates both whenever it
+/// opens a shard, so a missing directory does not mean an empty one. Fails if the other has nothing to read either.
 fn find_gaps(
     data: (&Path, &[FileInfo]),
     wal: (&Path, &[FileInfo]),
@@ -272,7 +272,7 @@ impl FileInfo {
     }
 }
 
-/// The content of a directory in the order of names. One that does not exist, or a file, has none.
+/// The entries of a directory, sorted by name; empty if the path does not exist or is a file.
 fn list_directory(path: &Path) -> Result<Vec<FileInfo>, Error> {
     let entries = match fs::read_dir(path) {
         Ok(entries) => entries,

@@ -1,5 +1,5 @@
-//! Writes what InfluxDB writes, for tests and benches: blocks, TSM files, tombstones and entries of the write-ahead log.
-//! It chooses encodings as InfluxDB does, so that tests meet each of them.
+//! Encodes InfluxDB's formats for tests and benchmarks: blocks, TSM files, tombstones and WAL entries. It chooses
+//! encodings as InfluxDB does, so that tests cover each of them.
 
 use std::io::Write;
 
@@ -15,7 +15,7 @@ fn zigzag(value: i64) -> u64 {
     (value << 1 ^ value >> 63) as u64
 }
 
-/// The differences between numbers, the first from zero.
+/// The deltas between consecutive numbers; the first is relative to zero.
 fn deltas(values: &[i64]) -> Vec<i64> {
     let previous = std::iter::once(&0).chain(values);
     let pairs = values.iter().zip(previous);
@@ -203,7 +203,7 @@ pub fn block(timestamps: &[i64], values: &Values) -> Vec<u8> {
 /// A block of a TSM file with its key, which is a series, `#!~#` and a field.
 pub type Block<'a> = (&'a str, &'a [i64], Values);
 
-/// A TSM file of blocks in the order of their keys and times.
+/// Encodes a TSM file. The blocks must be sorted by key and time.
 pub fn tsm(blocks: &[Block<'_>]) -> Vec<u8> {
     let mut file = [&0x16d1_16d1_u32.to_be_bytes()[..], &[1]].concat();
     let mut index: Vec<u8> = Vec::new();
@@ -227,7 +227,7 @@ pub fn tsm(blocks: &[Block<'_>]) -> Vec<u8> {
     [file, index, start.to_vec()].concat()
 }
 
-/// A file of tombstones: for each deletion a member of its own.
+/// Encodes a tombstone file with one gzip member per delete.
 pub fn tombstones(deleted: &[(&str, i64, i64)]) -> Vec<u8> {
     let mut file = 0x1504_u32.to_be_bytes().to_vec();
     for (key, min, max) in deleted {
@@ -240,7 +240,7 @@ pub fn tombstones(deleted: &[(&str, i64, i64)]) -> Vec<u8> {
     file
 }
 
-/// An entry of the write-ahead log that writes to one key.
+/// A WAL entry that writes to one key.
 pub fn wal_write(key: &str, times: &[i64], values: &Values) -> Vec<u8> {
     let type_code = match values.field_type() {
         FieldType::Float => 1,
@@ -270,7 +270,7 @@ pub fn wal_write(key: &str, times: &[i64], values: &Values) -> Vec<u8> {
     wal_entry(1, &data)
 }
 
-/// An entry of the write-ahead log that deletes a range of times.
+/// A WAL entry that deletes a time range.
 pub fn wal_delete(keys: &[&str], min: i64, max: i64) -> Vec<u8> {
     let mut data = [min.to_be_bytes(), max.to_be_bytes()].concat();
     for key in keys {

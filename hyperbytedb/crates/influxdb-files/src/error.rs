@@ -1,11 +1,11 @@
-//! Problems with files: errors that end the reading, and corruption that leaves the rest readable.
+//! Error types: fatal errors that stop a read, and corruption that leaves the rest readable.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-/// An error after which nothing can be read, with advice.
+/// A fatal error. Its message includes advice for the user.
 #[derive(Debug, Error)]
 pub enum Error {
     #[error(
@@ -40,7 +40,7 @@ pub enum Error {
     ChangedWhileReading { path: PathBuf },
     /// The shard may be empty or lost, and the files do not tell which.
     #[error(
-        "InfluxDB lists shard {id}, but there are no files of it at {}: either it is empty, or its files are lost or were left out of the backup (by -since, -start, -end, -shard or -skip-errors)", path.display()
+        "InfluxDB lists shard {id}, but it has no files at {}: either it is empty, or its files are lost or were left out of the backup (by -since, -start, -end, -shard or -skip-errors)", path.display()
     )]
     ShardMissing { id: u64, path: PathBuf },
     #[error("{} is listed in the manifest but is missing: copy it again or make a new backup", path.display())]
@@ -75,17 +75,17 @@ fn advice(error: &io::Error) -> &'static str {
     }
 }
 
-/// A part of a file that cannot be read, or not as it was written. The rest of the shard can.
+/// A part of a file that is unreadable or was altered. The rest of the shard can still be read.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{}", self.describe())]
 pub struct Corruption {
     pub file: PathBuf,
-    /// The series and the field as InfluxDB's own tools print them, joined by `#!~#`. Empty when the corruption is
-    /// not about one of them.
+    /// The series and the field, joined by `#!~#` as InfluxDB's own tools print them. Empty if the corruption does not
+    /// concern a single key.
     pub key: String,
     /// The first byte of the corrupt part.
     pub offset: u64,
-    /// The first and the last time of the values concerned, in nanoseconds since 1970, where the file says so.
+    /// The first and last timestamp of the affected values, in nanoseconds since 1970, if known.
     pub times: Option<(i64, i64)>,
     pub reason: CorruptionKind,
 }
@@ -161,7 +161,7 @@ pub enum CorruptionKind {
         "the shard's WAL directory, which holds its latest points, is missing: specify influxdb.conf or the WAL directory"
     )]
     WalMissing,
-    /// Like [`Error::ShardMissing`], this may be harmless, and the files do not tell.
+    /// Like [`Error::ShardMissing`], this may be harmless, but the files do not show whether it is.
     #[error(
         "earlier files of the shard are not in the backup: unless all their points were deleted, the backup was made with -since or -start and needs the earlier backups in the same directory"
     )]
@@ -170,7 +170,7 @@ pub enum CorruptionKind {
         "a later backup may have replaced this file, so points deleted in between may reappear: use one full backup"
     )]
     MaybeCompacted,
-    /// Each key is reported once. Names that differ in such bytes alone become the same one.
+    /// Each key is reported once. Names that differ only in invalid bytes become equal.
     #[error(
         "the name is not valid UTF-8: each invalid byte is replaced with U+FFFD, as in InfluxDB's JSON"
     )]

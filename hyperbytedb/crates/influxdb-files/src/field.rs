@@ -14,13 +14,13 @@ const BUFFER_STRING_BYTES: usize = 1 << 20;
 #[derive(Debug)]
 pub(crate) struct FieldCursor {
     pub name: String,
-    /// The series and the name, for messages.
+    /// The series and field name, for messages.
     key: String,
-    /// A later one overwrites an earlier one.
+    /// Sorted oldest first; a later source overwrites an earlier one.
     sources: Vec<SourceCursor>,
-    /// The points up to this time were read.
+    /// The timestamp of the last point read.
     last_time: Option<i64>,
-    /// The next points, and the first of them that was not taken.
+    /// The buffered points, and the index of the first unconsumed one.
     pub points: FieldPoints,
     pub position: usize,
 }
@@ -29,7 +29,7 @@ pub(crate) struct FieldCursor {
 #[derive(Debug)]
 struct SourceCursor {
     origin: ValueOrigin,
-    /// A decoded part, and the first point of it that was not taken.
+    /// The decoded points, and the index of the first unconsumed one.
     points: FieldPoints,
     position: usize,
 }
@@ -59,12 +59,12 @@ impl FieldCursor {
         });
     }
 
-    /// The times of the points that were not taken yet.
+    /// The timestamps of the buffered points that have not been consumed.
     pub fn times(&self) -> &[i64] {
         &self.points.times[self.position..]
     }
 
-    /// Reads the next points when all were taken. There are none at the end.
+    /// Refills the buffer once all its points are consumed. It stays empty at the end of the field.
     pub fn refill(&mut self, files: &mut ShardFiles) {
         if self.position < self.points.times.len() {
             return;
@@ -79,7 +79,7 @@ impl FieldCursor {
             };
             if !self.sources[first].has_buffered_points() {
                 if self.points.times.is_empty() {
-                    // Without merging one buffer is enough, which matters for series with thousands of fields.
+                    // Reuse the buffer: one is enough if nothing is merged, which matters with thousands of fields.
                     std::mem::swap(&mut self.points, &mut self.sources[first].points);
                     self.points.clear();
                 }
@@ -116,7 +116,7 @@ impl SourceCursor {
         self.position < self.points.times.len()
     }
 
-    /// The time of the next point. Where it is not read yet, it may be a later one.
+    /// The time of the next point, or a lower bound if its block has not been read yet.
     fn next_time(&self, files: &ShardFiles) -> Option<i64> {
         let buffered_time = self.points.times.get(self.position).copied();
         buffered_time.or_else(|| files.next_time(&self.origin))

@@ -1,4 +1,4 @@
-//! The open files of one shard, read side by side in the order of their keys.
+//! The open files of one shard, merged in key order.
 
 use std::collections::VecDeque;
 use std::io;
@@ -32,7 +32,7 @@ pub(crate) struct ShardFiles {
 pub(crate) enum ValueOrigin {
     File {
         blocks: BlockCursor,
-        /// Ranges of time, in the order of their starts.
+        /// Deleted time ranges, sorted by start.
         deleted: Vec<(i64, i64)>,
     },
     Wal(WalCursor),
@@ -71,7 +71,7 @@ impl ShardFiles {
         Ok(fingerprint)
     }
 
-    /// The first key that was not taken.
+    /// The smallest key that has not been consumed.
     pub fn current_key(&self) -> Option<&[u8]> {
         let indexes = self.tsm.iter().filter_map(|file| file.index.current());
         let keys = indexes.chain(self.wal.current()).map(|(key, _)| key);
@@ -133,7 +133,7 @@ impl ShardFiles {
         });
     }
 
-    /// The time of the next value, or an earlier one where it is not read yet.
+    /// The time of the next value, or a lower bound if its block has not been read yet.
     pub fn next_time(&self, origin: &ValueOrigin) -> Option<i64> {
         match origin {
             ValueOrigin::File { blocks, .. } => blocks.peek().map(|entry| entry.min_time),
@@ -141,7 +141,7 @@ impl ShardFiles {
         }
     }
 
-    /// Replaces `points` by the next ones that are not deleted. After corruption there are none.
+    /// Replaces `points` with the next points that are not deleted. A corrupt block yields none.
     pub fn read(&mut self, origin: &mut ValueOrigin, key: &str, points: &mut FieldPoints) {
         let (blocks, deleted) = match origin {
             ValueOrigin::File { blocks, deleted } => (blocks, deleted),
@@ -159,7 +159,7 @@ impl ShardFiles {
             }
         };
         self.read_block(blocks, deleted, key, points);
-        // Blocks of one file overlap only where a fault of InfluxDB has made them.
+        // Blocks within one file overlap only as a result of an InfluxDB bug.
         let mut last_time = points.times.last().copied();
         while blocks
             .peek()
@@ -189,7 +189,7 @@ impl ShardFiles {
             return;
         };
         let is_deleted = |(min, max): &(i64, i64)| *min <= entry.min_time && *max >= entry.max_time;
-        // The times in the index have no checksum, so a block is decoded even if they say that all of it is deleted.
+        // The times in the index have no checksum, so a block is decoded even if it appears to be fully deleted.
         let reason = match self.decode_block(blocks.file_index, &entry, points) {
             Ok(0) => None,
             Ok(invalid_count) => Some(CorruptionKind::InvalidUtf8Strings(invalid_count)),
@@ -205,7 +205,7 @@ impl ShardFiles {
         self.skip_block(blocks, key, reason);
     }
 
-    /// Returns how many strings were not UTF-8.
+    /// Returns the number of invalid UTF-8 strings.
     fn decode_block(
         &mut self,
         file: usize,
@@ -214,7 +214,7 @@ impl ShardFiles {
     ) -> Result<usize, CorruptionKind> {
         let block = self.tsm[file].read_block(entry)?;
         let invalid_count = points.decode(block, &mut self.buffer)?;
-        // Files are merged by what their indexes say.
+        // The merge relies on the times in the index, so they must be correct.
         if points.times.first() < Some(&entry.min_time) {
             return Err(CorruptionKind::TimeRangeMismatch);
         }

@@ -8,7 +8,7 @@ use twox_hash::XxHash3_128;
 pub(crate) struct Fingerprint(u128);
 
 impl Fingerprint {
-    /// Adds a part. The order of parts and their boundaries count.
+    /// Adds a chunk. The order of chunks and their boundaries affect the hash.
     pub fn add(&mut self, bytes: &[u8]) {
         let pair = [self.0, XxHash3_128::oneshot(bytes)].map(u128::to_le_bytes);
         self.0 = XxHash3_128::oneshot(pair.as_flattened());

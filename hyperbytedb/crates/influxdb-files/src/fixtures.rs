@@ -11,7 +11,7 @@ use crate::{Corruption, Dataset, Error, FindOptions, InfluxSource, Shard, Values
 pub const SECOND: i64 = 1_000_000_000;
 pub const DAY: i64 = 86_400 * SECOND;
 
-/// A `meta.db` whose databases have the policy `autogen` with these shards. Each covers the day of its number.
+/// A `meta.db` whose databases have the policy `autogen` with these shards. Shard N covers day N.
 pub fn meta(databases: &[(&str, &[u64])]) -> Data {
     let group = |id: &u64| ShardGroupInfo {
         start_time: *id as i64 * DAY,
@@ -47,7 +47,7 @@ pub fn tsm(shard: u64, values: &[i64]) -> Vec<u8> {
     encode::tsm(&[("m#!~#v", &times, Values::Integer(values.to_vec()))])
 }
 
-/// The values of a shard with files of [`tsm`], and its corruption.
+/// Reads a shard whose files were built with [`tsm`], and returns its values and corruptions.
 pub fn read(shard: &Shard) -> (Vec<i64>, Vec<Corruption>) {
     let (mut values, mut corruptions) = (Vec::new(), Vec::new());
     for batch in shard.read().expect("a shard") {

@@ -1,4 +1,4 @@
-//! Decodes random and mutated bytes. `FUZZ_ITERATIONS` and `TEST_SEED` set their number and the seed.
+//! Decodes random and mutated bytes. `FUZZ_ITERATIONS` and `TEST_SEED` set the iteration count and the seed.
 
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
@@ -46,7 +46,7 @@ fn fuzz(default_iterations: u64, mut check: impl FnMut(&mut SplitMixRng)) {
     }
 }
 
-/// Columns of each type at the same times.
+/// One column of each type, all with the same timestamps.
 fn columns() -> (Vec<i64>, [Values; 5]) {
     let times: Vec<i64> = (0..40).map(|index| index * index * 1000).collect();
     let mut strings = Strings::default();

@@ -1,5 +1,5 @@
-//! Reads the files of an InfluxDB 1.x without an InfluxDB: its schema and every point, from the directories of a
-//! stopped server or from a backup.
+//! Reads the schema and all points of InfluxDB 1.x without running it, from the directories of a stopped server or from
+//! a backup.
 //!
 //! ```no_run
 //! # fn main() -> Result<(), influxdb_files::Error> {
@@ -18,11 +18,11 @@
 //! # }
 //! ```
 //!
-//! A shard that yields no rows, no [`Corruption`] and no [`Error`] is empty. One that is known to lack something never reads
-//! that way.
+//! A shard that yields no rows, no [`Corruption`] and no [`Error`] is empty. A shard that is known to be incomplete
+//! never appears empty.
 //!
-//! A shard is read in memory that does not depend on its size, except for its write-ahead log and its tombstones
-//! ([`Shard::read`] says how much they take). Nothing is written, but unpacked files of backups.
+//! The memory needed to read a shard does not depend on its size, except for its WAL and its tombstones (see
+//! [`Shard::read`]). Nothing is written except the files that are unpacked from backups.
 //!
 //! Corruption in a file does not end the read of a shard. It is reported among the rows, with the file, the key, the
 //! offset and the time range. No file content may cause a panic, or a larger allocation than the format can need.

@@ -9,12 +9,12 @@ use crate::schema::ShardMeta;
 /// The default of `[shard-precreation] advance-period`, in nanoseconds. With a longer one, fewer shards are recognized.
 const ADVANCE_PERIOD: i64 = 30 * 60 * 1_000_000_000;
 
-/// What the files say about a retention policy. Times are in nanoseconds since 1970.
+/// The activity of a retention policy, as its files show it. Times are in nanoseconds since 1970.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PolicyActivity {
-    /// When `meta.db` was last changed, or a later time.
+    /// An upper bound on when `meta.db` was last changed.
     pub meta_changed_at: i64,
-    /// When a shard of the policy last gained or lost its directories, or a later time.
+    /// An upper bound on when a shard directory of the policy was last created or removed.
     pub shards_changed_at: i64,
     /// The highest ID among the shards of the policy that have files.
     pub last_written_id: Option<u64>,

@@ -1,4 +1,4 @@
-//! Reads parts of a file that mostly lie one after another.
+//! A read-ahead buffer for mostly sequential reads of a file.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -18,7 +18,7 @@ pub(crate) struct ReadAhead {
 }
 
 impl ReadAhead {
-    /// The `length` bytes from `start` on, which must lie before `end`.
+    /// Reads `length` bytes at `start`. The range must not extend past `end`.
     pub fn get(
         &mut self,
         file: &File,
@@ -79,7 +79,7 @@ mod tests {
             window.get(&file, u64::MAX, 2, end),
             Err(CorruptionKind::Truncated)
         );
-        // The file is shorter than it was.
+        // The file has been truncated.
         assert_eq!(
             window.get(&file, end, 2, end + 2),
             Err(CorruptionKind::Truncated)

@@ -1,19 +1,18 @@
-//! The points of a series as rows: its fields side by side.
+//! The points of a series as rows, with one column per field.
 
 use std::ops::Range;
 
 use crate::Values;
 
-/// Rows of one series, in the order of time.
+/// Rows of one series, sorted by time.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SeriesRows {
     pub measurement: String,
     /// Tag keys and values without escapes, in the order of the series' key.
     pub tags: Vec<(String, String)>,
-    /// Nanoseconds since 1970, each time once.
+    /// Nanoseconds since 1970, without duplicates.
     pub times: Vec<i64>,
-    /// Fields by name, each with a value in one row at least. A field that has changed its type comes once for each
-    /// type.
+    /// Fields sorted by name, each with at least one value. A field whose type has changed appears once per type.
     pub fields: Vec<(String, Column)>,
 }
 
@@ -21,7 +20,7 @@ pub struct SeriesRows {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Column {
     pub values: Values,
-    /// Which rows have the field; `None` when all have. The others hold a default value in `values`.
+    /// Which rows have the field; `None` if all do. The other rows hold a default value in `values`.
     pub present: Option<Vec<bool>>,
 }
 

@@ -1,4 +1,4 @@
-//! The contents of `meta.db`: databases, retention policies, users, and where shards belong.
+//! The contents of `meta.db`: databases, retention policies, users, and shard metadata.
 
 pub(crate) mod protobuf;
 
@@ -10,7 +10,7 @@ use thiserror::Error;
 
 use crate::{UnreadPath, UnreadReason};
 
-/// The year 2001, in nanoseconds since 1970. No InfluxDB has deleted a shard before.
+/// The year 2001, in nanoseconds since 1970. An earlier deletion time indicates corruption.
 const EARLIEST_DELETION: i64 = 1_000_000_000_000_000_000;
 
 /// Everything except the points.
@@ -41,7 +41,7 @@ pub struct RetentionPolicy {
     pub duration: i64,
     pub shard_duration: i64,
     pub replication: u32,
-    /// How far from the present points may be written, where that is limited. InfluxDB has it since 1.12.
+    /// How far from the current time points may be written, if limited. Added in InfluxDB 1.12.
     pub future_write_limit: Option<i64>,
     pub past_write_limit: Option<i64>,
     pub subscriptions: Vec<Subscription>,
@@ -50,7 +50,7 @@ pub struct RetentionPolicy {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Subscription {
     pub name: String,
-    /// `ALL` or `MATCH_ALL_REGEX`.
+    /// `ALL` or `ANY`.
     pub mode: String,
     pub destinations: Vec<String>,
 }
@@ -80,7 +80,7 @@ pub enum Privilege {
     All,
 }
 
-/// A shard that `meta.db` knows. Times are in nanoseconds since 1970.
+/// A shard that `meta.db` lists. Times are in nanoseconds since 1970.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ShardMeta {
     pub database: String,
@@ -105,7 +105,7 @@ impl ShardMeta {
     }
 }
 
-/// Where a shard is below the data directory, below the WAL directory, and in an archive.
+/// The relative path of a shard in the data directory, in the WAL directory, and in an archive.
 pub(crate) fn shard_directory(database: &str, policy: &str, id: u64) -> PathBuf {
     Path::new(database).join(policy).join(id.to_string())
 }
@@ -114,7 +114,7 @@ pub(crate) fn shard_directory(database: &str, policy: &str, id: u64) -> PathBuf 
 #[derive(Debug)]
 pub(crate) struct MetaDb {
     pub schema: Schema,
-    /// By database, policy and time.
+    /// Sorted by database, policy and time.
     pub shards: Vec<ShardMeta>,
     /// The ID of the shard that was created last, which may have been dropped.
     pub max_shard_id: u64,
@@ -122,8 +122,8 @@ pub(crate) struct MetaDb {
 }
 
 impl MetaDb {
-    /// A flipped bit can turn a user or a shard into a field that is skipped. It is no error, because a later InfluxDB
-    /// may add fields.
+    /// Reports unknown fields, because a flipped bit can turn a user or a shard into one. They are not an error, since
+    /// a later InfluxDB may add fields.
     pub fn report_unknown_fields(&self, path: &Path) -> Option<UnreadPath> {
         self.has_unknown_fields.then(|| UnreadPath {
             path: path.to_path_buf(),
@@ -144,8 +144,8 @@ pub(crate) enum MetaError {
     InvalidDeletionTime(u64),
 }
 
-/// Reads the content of `meta.db`, which is part of backups, too. It has no checksum, so it is checked for what InfluxDB
-/// would never write.
+/// Parses `meta.db`, which backups also contain. It has no checksum, so it is checked for values that InfluxDB would
+/// never write.
 pub(crate) fn read(bytes: &[u8]) -> Result<MetaDb, MetaError> {
     if bytes.is_empty() {
         return Err(MetaError::Empty);

@@ -9,15 +9,15 @@ use crate::{CorruptionKind, FieldType, Values};
 
 /// The maximum number of values in a batch: rows times fields.
 const MAX_BATCH_VALUES: usize = 65_536;
-/// A batch with this many bytes of strings takes no more rows.
+/// A batch ends once its strings reach this size.
 const MAX_BATCH_STRING_BYTES: usize = 8 << 20;
 
 #[derive(Debug)]
 pub(crate) struct SeriesReader {
     key: SeriesKey,
-    /// By name, then by type.
+    /// Sorted by name, then by type.
     fields: Vec<FieldCursor>,
-    /// Reused for the times of rows.
+    /// A reusable buffer for row timestamps.
     times: Vec<i64>,
 }
 
@@ -102,8 +102,8 @@ impl SeriesReader {
         })
     }
 
-    /// Appends rows without a comparison of times where all fields have the same ones, which is the usual case. Fields
-    /// whose points have ended may be among them. Returns false where times differ.
+    /// Appends rows in the common case that all fields have the same timestamps, ignoring exhausted fields. Returns
+    /// false if the timestamps differ.
     fn append_aligned(
         &mut self,
         capacity: usize,
@@ -130,7 +130,7 @@ impl SeriesReader {
         true
     }
 
-    /// Appends rows up to the time until which the points of all fields are known. Returns false at the end.
+    /// Appends rows up to the last timestamp that is buffered for all fields. Returns false at the end.
     fn append_unaligned(
         &mut self,
         capacity: usize,
@@ -144,7 +144,7 @@ impl SeriesReader {
         let rows = &mut self.times;
         rows.clear();
         for field in &self.fields {
-            // More would not fit, whatever the times of the other fields.
+            // No more than `capacity` can fit, whatever the timestamps of the other fields.
             let buffered = field.times().iter().take(capacity);
             rows.extend(buffered.take_while(|time| **time <= last_time));
         }
@@ -159,7 +159,7 @@ impl SeriesReader {
     }
 }
 
-/// Appends the values of a field at the times of rows.
+/// Appends a field's value, or a missing value, for each row timestamp.
 fn append_field_values(field: &mut FieldCursor, rows: &[i64], column: &mut Column) {
     let mut row = 0;
     while row < rows.len() {

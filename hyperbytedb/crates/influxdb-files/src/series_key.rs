@@ -1,9 +1,9 @@
 //! The key of a series: its measurement and its tags, escaped as in line protocol.
 
-/// Stands between the series and the field in the keys of files.
+/// Separates the series from the field in TSM and WAL keys.
 const SEPARATOR: &[u8] = b"#!~#";
 
-/// The series and the field of a key of TSM files or of the WAL. `None` when it lacks one of them.
+/// Splits a TSM or WAL key into series and field. `None` if either is missing.
 pub(crate) fn split_field(key: &[u8]) -> Option<(&[u8], &[u8])> {
     let mut parts = key.windows(SEPARATOR.len());
     let end = parts.position(|part| part == SEPARATOR)?;
@@ -18,11 +18,11 @@ pub(crate) struct SeriesKey {
 }
 
 impl SeriesKey {
-    /// Splits where InfluxDB does it: at characters without a backslash before them. A backslash that escapes nothing
-    /// stays.
+    /// Splits a key as InfluxDB does: at delimiters that are not preceded by a backslash. A backslash that escapes
+    /// nothing is kept.
     ///
-    /// The measurement is what a write makes of it, which also unescapes `\=` and `\"`. The index `inmem` lists a
-    /// name with two backslashes before such a character without both, but finds no points under that name.
+    /// The measurement is unescaped as on a write, which includes `\=` and `\"`. If two backslashes precede such a
+    /// character, the `inmem` index lists the name with both removed, but finds no points under that name.
     pub fn parse(key: &str) -> Self {
         let (measurement, mut rest) = split_unescaped(key, b',');
         let mut tags = Vec::new();

@@ -1,4 +1,4 @@
-//! A shard: the points of one retention policy in a range of time.
+//! A shard: the points of one retention policy in a time range.
 
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
@@ -21,9 +21,9 @@ pub struct Shard {
     pub end: i64,
     /// The size of the files, as they are in a data directory or in a backup.
     pub bytes: u64,
-    /// False if the shard has neither a data nor a WAL directory; in a backup, if it has no archive, or only empty ones
-    /// that an option of the backup may have caused. Unless it was never written to, reading it fails with
-    /// [`Error::ShardMissing`].
+    /// False if the shard has neither a data nor a WAL directory, or, in a backup, if it has no archive or only empty
+    /// ones that a backup option may have caused. Reading such a shard fails with [`Error::ShardMissing`], unless it
+    /// was never written to.
     pub has_files: bool,
     pub(crate) location: ShardLocation,
 }
@@ -37,7 +37,7 @@ pub(crate) enum ShardLocation {
     },
     Archives(ArchiveChain),
     NeverWritten,
-    /// With the path at which its files should be.
+    /// Holds the path where the files were expected.
     Missing(PathBuf),
 }
 
@@ -68,7 +68,7 @@ impl Shard {
     ///
     /// # Errors
     /// When files are missing or cannot be opened or unpacked, when a compressed archive is corrupt, or when a running
-    /// InfluxDB changes files meanwhile. Where the rest can be read, corruption is an item of the iterator instead.
+    /// InfluxDB changes files meanwhile. Corruption that leaves the rest readable is yielded by the iterator instead.
     pub fn read(&self) -> Result<ShardBatches, Error> {
         let (files, path) = match &self.location {
             ShardLocation::Directories { data, wal } => {
@@ -94,20 +94,20 @@ impl Shard {
 }
 
 /// The points of a shard in batches of bounded size. A long series comes in several batches, sorted by time. Keys
-/// that differ only in needless escapes or in invalid UTF-8 have the same name, so a series may come twice.
+/// that differ only in needless escapes or in invalid UTF-8 have the same name, so a series may appear twice.
 #[derive(Debug)]
 pub struct ShardBatches {
     files: ShardFiles,
     series: Option<SeriesReader>,
-    /// For messages.
+    /// The path to show in messages.
     path: PathBuf,
-    /// The times of the shard. `None` once a point outside of them has been reported.
+    /// The time range of the shard. `None` once a point outside it has been reported.
     time_range: Option<Range<i64>>,
 }
 
 impl ShardBatches {
-    /// Identifies the contents of the shard without decoding it. It is the same for a data directory and a backup of it,
-    /// until the shard is written to or compacted. If a file cannot be read, it equals no other.
+    /// Identifies the contents of the shard without decoding it. It is the same for a data directory and its backup,
+    /// until the shard is written to or compacted. If a file cannot be read, the fingerprint is random.
     #[must_use]
     pub fn fingerprint(&self) -> String {
         match self.files.fingerprint() {
@@ -116,7 +116,7 @@ impl ShardBatches {
         }
     }
 
-    /// `meta.db` has no checksum, and whoever replaces a shard relies on its times.
+    /// Reports points outside the shard's range: `meta.db` has no checksum, and replacing a shard relies on that range.
     fn check_times(&mut self, rows: &SeriesRows) {
         let (Some(first), Some(last)) = (rows.times.first(), rows.times.last()) else {
             return;

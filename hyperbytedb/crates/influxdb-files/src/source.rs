@@ -1,4 +1,4 @@
-//! Finds the directories of an InfluxDB, or its backup, from what the user has named.
+//! Finds the directories of an InfluxDB, or its backup, from the path that the user gave.
 
 mod config;
 mod later_versions;
@@ -13,10 +13,10 @@ use config::InfluxConfig;
 const CONFIG_NAME: &str = "influxdb.conf";
 const SYSTEM_CONFIG: &str = "/etc/influxdb/influxdb.conf";
 
-/// What the user says about a source besides its path.
+/// Options for locating a source, in addition to its path.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FindOptions {
-    /// The WAL directory, where it is not the one that influxdb.conf names or the one beside `meta`.
+    /// The WAL directory, if it is neither the one in influxdb.conf nor the one next to `meta`.
     pub wal_dir: Option<PathBuf>,
     /// The influxdb.conf of the server.
     pub config: Option<PathBuf>,
@@ -33,20 +33,20 @@ pub enum InfluxSource {
         data: PathBuf,
         wal: PathBuf,
     },
-    /// The output of `influxd backup`, with `-portable` or without. Shards are unpacked into `scratch` while they
+    /// The output of `influxd backup`, with or without `-portable`. Shards are unpacked into `scratch_dir` while they
     /// are read.
     Backup { path: PathBuf, scratch_dir: PathBuf },
 }
 
 impl InfluxSource {
-    /// Recognizes what is at a path: a backup, an influxdb.conf, the directory with `meta`, `data` and `wal` in it, or
+    /// Detects the source at a path: a backup, an influxdb.conf, the directory with `meta`, `data` and `wal` in it, or
     /// one of these three.
     ///
-    /// Unless the user names an influxdb.conf, the one in or beside the directory or in `/etc/influxdb` is used, but only
-    /// if it describes this directory: that of a copy still names the original.
+    /// Unless the user names an influxdb.conf, the one in or next to the directory or in `/etc/influxdb` is used, but
+    /// only if it describes this directory: the configuration in a copied directory still points to the original.
     ///
     /// # Errors
-    /// When nothing of an InfluxDB 1.x is there, it cannot be read, or an option does not apply to it.
+    /// When the path holds no InfluxDB 1.x files, cannot be read, or an option does not apply to it.
     pub fn find(path: &Path, options: &FindOptions) -> Result<Self, Error> {
         let path = fs::canonicalize(path).map_err(Error::read(path))?;
         if path.is_file() {

@@ -1,4 +1,4 @@
-//! Deleted values that a TSM file still contains. `NAME.tombstone` beside `NAME.tsm` lists them, in one of four
+//! Deleted values that a TSM file still contains. `NAME.tombstone` next to `NAME.tsm` lists them, in one of four
 //! formats.
 
 use std::io::{BufRead, ErrorKind, Read};
@@ -15,11 +15,11 @@ const VERSION_4: [u8; 4] = 0x1504_u32.to_be_bytes();
 /// The maximum total size of the keys in one file.
 const MAX_KEY_BYTES: usize = 1 << 30;
 
-/// Ranges of time by key. They are held in memory: the key and 24 bytes for each.
+/// Deleted time ranges by key. They are held in memory, at 24 bytes plus the key for each.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Tombstones {
     keys: Vec<u8>,
-    /// In the order of keys, then of starts.
+    /// Sorted by key, then by start time.
     entries: Vec<Tombstone>,
 }
 
@@ -33,7 +33,7 @@ struct Tombstone {
 }
 
 impl Tombstones {
-    /// Reads a file of tombstones. Those before any corruption are valid.
+    /// Reads a tombstone file. If it is corrupt, the tombstones before the corruption are still returned.
     pub fn read(mut file: impl BufRead) -> (Self, Option<CorruptionKind>) {
         let mut tombstones = Self::default();
         let result = tombstones.read_file(&mut file);
@@ -42,7 +42,7 @@ impl Tombstones {
         (tombstones, result.err())
     }
 
-    /// The ranges of time that are deleted from a key, in the order of their starts. Both ends are deleted, too.
+    /// The deleted time ranges of a key, inclusive and sorted by start.
     pub fn ranges_for(&self, key: &[u8]) -> Vec<(i64, i64)> {
         let start = self
             .entries
@@ -71,16 +71,16 @@ impl Tombstones {
         match <[u8; 4]>::try_from(version.as_slice()) {
             Ok(VERSION_2) => self.read_records(file),
             Ok(VERSION_3 | VERSION_4) if file.fill_buf()?.is_empty() => Ok(()),
-            // The fourth version is the third with several members.
+            // Version 4 is version 3 with several gzip members.
             Ok(VERSION_3 | VERSION_4) => self.read_records(MultiGzDecoder::new(file)),
-            // The first version is text, so this is a later one with a corrupt header.
+            // Version 1 is text, so this is a later version with a corrupt header.
             _ if version.contains(&0) => Err(CorruptionKind::InvalidEncoding),
             // Also an empty file, which an old InfluxDB bug left behind.
             _ => self.read_lines(version.chain(file)),
         }
     }
 
-    /// A key on each line, deleted at all times.
+    /// Reads version 1: one key per line, each deleted for all time.
     fn read_lines(&mut self, file: impl BufRead) -> Result<(), CorruptionKind> {
         for line in file.split(b'\n') {
             let line = line?;
@@ -92,7 +92,7 @@ impl Tombstones {
         Ok(())
     }
 
-    /// The length of a key, the key, and the first and the last time.
+    /// Reads binary records: key length, key, first timestamp and last timestamp.
     fn read_records(&mut self, mut file: impl Read) -> Result<(), CorruptionKind> {
         let mut key = Vec::new();
         loop {

@@ -1,4 +1,4 @@
-//! A TSM file: blocks with checksums, and behind them an index in the order of keys.
+//! A TSM file: checksummed blocks, followed by an index sorted by key.
 
 pub(crate) mod index;
 
@@ -18,7 +18,7 @@ const MAGIC: [u8; 5] = [0x16, 0xd1, 0x16, 0xd1, 1];
 /// Blocks above this size are allocated only after their checksum has been verified.
 const LARGE_BLOCK_BYTES: u32 = 16 << 20;
 
-/// A fingerprint covers this many bytes of blocks, in so many samples if there are more.
+/// A fingerprint covers at most this many bytes of blocks. Larger files are sampled at `SAMPLE_COUNT` offsets.
 const SAMPLED_BYTES: u64 = 1 << 20;
 const SAMPLE_COUNT: u64 = 16;
 
@@ -58,8 +58,8 @@ impl TsmFile {
         })
     }
 
-    /// Adds the name, the index and the tombstones, and the blocks of a small file. Reading even the checksums of a large
-    /// one would touch all of its pages. Since a TSM file never changes, samples and its modification time stand for them.
+    /// Adds the name, the index and the tombstones, plus all blocks of a small file. For a large file, even reading the
+    /// checksums would touch every page, so samples and the modification time are used instead; TSM files never change.
     pub fn add_to(&self, fingerprint: &mut Fingerprint) -> io::Result<()> {
         fingerprint.add(self.path.file_name().unwrap_or_default().as_encoded_bytes());
         self.tombstones.add_to(fingerprint);
@@ -82,7 +82,7 @@ impl TsmFile {
         Ok(())
     }
 
-    /// Moves to the next key of the index. After corruption there is none.
+    /// Moves to the next key of the index. Corruption ends the iteration.
     pub fn next_key(&mut self) -> Result<(), Corruption> {
         self.index.advance(&self.file).map_err(|reason| Corruption {
             file: self.path.clone(),
@@ -93,7 +93,7 @@ impl TsmFile {
         })
     }
 
-    /// The next entries of a key, from `start` on.
+    /// Reads `count` index entries at offset `start`.
     fn read_entries(&self, start: u64, count: u16) -> Result<Vec<IndexEntry>, CorruptionKind> {
         let mut bytes = vec![0; usize::from(count) * IndexEntry::SIZE];
         self.file.read_exact_at(&mut bytes, start)?;
@@ -141,8 +141,8 @@ impl TsmFile {
     }
 }
 
-/// The name of a TSM file and of its tombstones, which orders files by age. Each flush of the WAL starts a generation with
-/// sequence 1. A compaction takes the generation of the last file that it merges, and the next sequence.
+/// The ID in the name of a TSM file and its tombstone file, which orders files by age. Each WAL flush starts a new
+/// generation with sequence 1. A compaction's output has the generation of its last input and the next sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TsmId {
     pub generation: u64,
@@ -173,7 +173,7 @@ impl TsmId {
     }
 }
 
-/// Where the index starts and ends. The last eight bytes of the file say where it starts.
+/// The start and end offsets of the index. The last eight bytes of the file hold the start.
 fn index_range(file: &File) -> Result<(u64, u64), CorruptionKind> {
     let length = file.metadata()?.len();
     let end = length.checked_sub(8).ok_or(CorruptionKind::NotTsm)?;

@@ -1,8 +1,8 @@
-//! Text of files that may not be UTF-8: InfluxDB takes any bytes.
+//! Lossy UTF-8 conversion, since InfluxDB accepts arbitrary bytes in names and strings.
 
 use std::borrow::Cow;
 
-/// Text with U+FFFD for each byte that is not UTF-8, as InfluxDB's JSON has it. Borrowed when nothing was replaced.
+/// Replaces each invalid byte with U+FFFD, as InfluxDB's JSON output does. Borrows the input if it is valid.
 pub(crate) fn lossy_utf8(bytes: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),

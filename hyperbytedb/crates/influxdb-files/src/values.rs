@@ -1,8 +1,8 @@
-//! Values of one field, typed, one after another.
+//! Typed columns of field values.
 
 use std::ops::Range;
 
-/// The type of a field, in the order of the numbers that stand for it in TSM files.
+/// The type of a field, in the order of the type codes in TSM files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum FieldType {
     Float,
@@ -32,14 +32,14 @@ pub enum Values {
     Unsigned(Vec<u64>),
 }
 
-/// Strings end to end: string `i` is `data[offsets[i]..offsets[i + 1]]`.
+/// Concatenated strings: string `i` is `data[offsets[i]..offsets[i + 1]]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Strings {
     pub offsets: Vec<i32>,
     pub data: String,
 }
 
-/// Does the same with the vector of any type, and something else with strings.
+/// Evaluates one expression for any vector variant, and another for strings.
 macro_rules! each {
     ($values:expr, $vector:ident => $do:expr, $strings:ident => $otherwise:expr) => {
         match $values {
@@ -79,7 +79,7 @@ impl Values {
         each!(self, values => values.len(), strings => strings.len())
     }
 
-    /// Whether there is no value.
+    /// Whether there are no values.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -108,7 +108,7 @@ impl Values {
         }
     }
 
-    /// Appends a part of other values, which must have the same type.
+    /// Appends a range of `other`, which must have the same type.
     pub(crate) fn append(&mut self, other: &Self, range: Range<usize>) {
         match (self, other) {
             (Self::Float(values), Self::Float(other)) => values.extend_from_slice(&other[range]),
@@ -145,7 +145,7 @@ impl Strings {
         self.offsets.len().saturating_sub(1)
     }
 
-    /// Whether there is no string.
+    /// Whether there are no strings.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -1,4 +1,4 @@
-//! The write-ahead log of a shard: what is not in TSM files yet. It is held in memory, as InfluxDB holds it.
+//! The WAL of a shard: the writes that are not in TSM files yet. It is held in memory, as in InfluxDB.
 
 mod entry;
 
@@ -14,19 +14,19 @@ use crate::{Corruption, FieldType, Values};
 const MAX_BATCH_VALUES: usize = 1000;
 const MAX_BATCH_STRING_BYTES: usize = 1 << 20;
 
-/// The live values of a WAL: for each timestamp, the last write that was not deleted later. Each takes 24 bytes, a
-/// string also its text and 8 more bytes, and each key its text and 24 bytes.
+/// The live values of a WAL: for each timestamp, the last write that was not deleted later. A value takes 24 bytes, a
+/// string additionally its length plus 8 bytes, and a key its length plus 24 bytes.
 #[derive(Debug, Default)]
 pub(crate) struct ShardWal {
-    /// In the order of keys.
+    /// Sorted by key.
     keys: Vec<WalKey>,
-    /// In the order of keys and times.
+    /// Sorted by key and time.
     values: Vec<WalValue>,
     strings: StringArena,
-    /// The current key, and where its values start.
+    /// The index of the current key, and of its first value.
     next_key: usize,
     next_value: usize,
-    /// Of the segments that are not empty.
+    /// The fingerprint of the non-empty segments.
     pub fingerprint: Fingerprint,
 }
 
@@ -68,13 +68,13 @@ pub(crate) struct WalCursor {
 }
 
 impl ShardWal {
-    /// The current key and the type of its values. `None` at the end. A key with two types comes twice.
+    /// The current key and the type of its values. `None` at the end. A key with two types appears twice.
     pub fn current(&self) -> Option<(&[u8], FieldType)> {
         let (key, field_type) = self.keys.get(self.next_key)?;
         Some((key, *field_type))
     }
 
-    /// Gives the values of the current key and moves to the next one.
+    /// Returns a cursor over the values of the current key, and moves to the next key.
     pub fn take(&mut self) -> WalCursor {
         let key = self.next_key as u32;
         let remaining = &self.values[self.next_value..];
@@ -89,13 +89,13 @@ impl ShardWal {
 }
 
 impl WalCursor {
-    /// The time of the first value.
+    /// The time of the next value.
     pub fn next_time(&self, wal: &ShardWal) -> Option<i64> {
         let value = wal.values[..self.end].get(self.next)?;
         Some(value.time)
     }
 
-    /// Replaces the points by the next ones. Returns how many strings were not UTF-8.
+    /// Replaces `points` with the next batch. Returns the number of invalid UTF-8 strings.
     pub fn read(&mut self, wal: &ShardWal, points: &mut FieldPoints) -> usize {
         points.clear();
         let mut invalid_count = 0;
@@ -129,17 +129,17 @@ pub(crate) struct WalReader {
     values: Vec<WalValue>,
     strings: StringArena,
     deletes: Vec<WalDelete>,
-    /// Reused for the data of entries, and for keys that are looked up.
+    /// Reusable buffers for decompressed entries and for key lookups.
     buffer: Vec<u8>,
     key_buffer: Vec<u8>,
     fingerprint: Fingerprint,
 }
 
-/// A range of times deleted from a key.
+/// A time range deleted from a key.
 #[derive(Debug)]
 struct WalDelete {
     key: u32,
-    /// How many values were written before.
+    /// How many values were written before this delete.
     sequence: u32,
     min: i64,
     max: i64,
@@ -190,7 +190,7 @@ impl WalReader {
         is_valid
     }
 
-    /// Puts the values in order and leaves out what was overwritten or deleted.
+    /// Sorts the values and drops those that were overwritten or deleted.
     pub fn finish(mut self) -> ShardWal {
         self.apply_deletes();
         let Self {

@@ -366,7 +366,7 @@ pub struct CreateSubscription {
     pub name: String,
     pub database: String,
     pub retention_policy: String,
-    /// `ALL` or `MATCH_ALL_REGEX`.
+    /// `ALL` or `ANY`.
     pub mode: String,
     pub destinations: Vec<String>,
 }

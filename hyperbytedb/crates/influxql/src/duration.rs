@@ -49,7 +49,7 @@ pub fn parse_duration(text: &str) -> Result<i64, DurationError> {
 
 /// Parses calendar months such as `3mo`, and years such as `1y`.
 pub(crate) fn parse_months(text: &str) -> Option<u32> {
-    /// All times lie within 600 years.
+    /// The whole timestamp range spans less than 600 years.
     const MAX_MONTHS: u32 = 12_000;
     let (number, unit) = match (text.strip_suffix("mo"), text.strip_suffix('y')) {
         (Some(number), _) => (number, 1),

@@ -59,7 +59,7 @@ impl ParamValue {
         ParamValue::Invalid(message)
     }
 
-    /// The token and its content that replace the parameter.
+    /// The token and text that replace the parameter.
     pub(crate) fn lexeme(&self) -> (Token, String) {
         match self {
             ParamValue::Float(value) => (Token::Number, value.to_string()),

@@ -1,4 +1,4 @@
-//! Lengths of time that repeat: durations and calendar months.
+//! Recurring periods: fixed durations and calendar months.
 
 use std::fmt;
 

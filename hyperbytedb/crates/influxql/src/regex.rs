@@ -1,5 +1,5 @@
-//! Checks regular expressions against the RE2 syntax of InfluxDB, so that an invalid one fails together with its
-//! statement and with InfluxDB's message.
+//! Checks regular expressions against InfluxDB's RE2 syntax, so that an invalid one is rejected at parse time with
+//! InfluxDB's message.
 
 /// The reason why a regular expression is invalid, with the offending part.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

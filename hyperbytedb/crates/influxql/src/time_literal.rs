@@ -83,7 +83,7 @@ fn two_digits(text: &str) -> Option<(i64, &str)> {
     Some((digits.parse().ok()?, &text[2..]))
 }
 
-/// Parses up to nine digits after a point. Further digits remain, which makes the text invalid.
+/// Parses up to nine digits after the decimal point. Further digits are left unparsed, which makes the text invalid.
 fn parse_fraction(text: &str) -> (i64, &str) {
     let Some(tail) = text.strip_prefix('.') else {
         return (0, text);
@@ -195,7 +195,7 @@ mod tests {
         let zone = find_zone("America/New_York");
         let hour = 3600 * NANOS_PER_SECOND;
         assert_eq!(parse_time("1970-01-01", zone), Some(5 * hour));
-        // One time is skipped when summer time begins, the other repeated when it ends.
+        // The first time is skipped when daylight saving time begins; the second occurs twice when it ends.
         assert_eq!(
             parse_time("2019-03-10 02:30:00", zone),
             utc("2019-03-10 06:30:00")

@@ -13,9 +13,9 @@ mod tests;
 /// The times from `min` to `max`, both included, in nanoseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimeRange {
-    /// [`TIME_MIN`] without a lower bound.
+    /// [`TIME_MIN`] if there is no lower bound.
     pub min: i64,
-    /// [`TIME_MAX`] without an upper bound.
+    /// [`TIME_MAX`] if there is no upper bound.
     pub max: i64,
     /// True if the condition sets `min`.
     pub has_min: bool,
@@ -72,7 +72,7 @@ impl TimeRange {
 pub enum ConditionError {
     #[error("invalid condition expression: {0}")]
     NotACondition(String),
-    /// The kind of the value in InfluxDB's terms.
+    /// Holds InfluxDB's name for the type of the value.
     #[error("invalid operation: time and {0} are not compatible")]
     NotATime(&'static str),
     #[error("invalid timestamp string")]

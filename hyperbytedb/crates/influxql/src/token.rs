@@ -33,7 +33,7 @@ pub(crate) enum Token {
 }
 
 impl Token {
-    /// The name of a token without content in InfluxDB's messages.
+    /// The name that InfluxDB's error messages use for a token without text.
     ///
     /// Comments, bound parameters and integers have no name there.
     pub(crate) fn name(self) -> &'static str {

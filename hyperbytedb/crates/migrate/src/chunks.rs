@@ -85,7 +85,7 @@ impl Visitor<'_> for CellVisitor {
         Ok(CellValue::String(value.to_string()))
     }
 
-    /// Texts that are not UTF-8.
+    /// Handles strings that are not valid UTF-8.
     fn visit_bytes<E>(self, value: &[u8]) -> Result<CellValue, E> {
         Ok(CellValue::String(
             String::from_utf8_lossy(value).into_owned(),
@@ -96,7 +96,7 @@ impl Visitor<'_> for CellVisitor {
 /// Reads a response and passes its rows to `on_table`. `unsigned_fields` names the fields with unsigned integers.
 ///
 /// # Errors
-/// When the response is truncated or contains an error, and the errors of `on_table`.
+/// When the response is truncated or contains an error, or `on_table` fails.
 pub fn read_chunks(
     session: &mut HttpSession,
     body: Incoming,
@@ -170,7 +170,7 @@ fn series_to_table(
     })
 }
 
-/// The values of a field, in a column for each type.
+/// Splits the values of a field into one column per type.
 fn split_by_type<'a>(
     name: &str,
     cells: impl Iterator<Item = &'a CellValue>,

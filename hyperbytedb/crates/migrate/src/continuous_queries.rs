@@ -1,4 +1,5 @@
-//! Continuous queries, which are created after InfluxDB has stopped. Until then, neither server has all points.
+//! Continuous queries. They are created only after InfluxDB has stopped, because until then neither server has all
+//! points.
 
 use influxdb_files::ContinuousQuery;
 use influxql::ast::{Measurement, SelectStatement, Source, Statement};
@@ -6,7 +7,7 @@ use influxql::parse_statement;
 
 use super::selection::MigrationSelection;
 
-/// The statement of a continuous query, with the new names of databases.
+/// Returns the `CREATE CONTINUOUS QUERY` statement, with database renames applied.
 pub fn create_query_statement(query: &ContinuousQuery, selection: &MigrationSelection) -> String {
     let Ok(Statement::CreateContinuousQuery(mut create)) = parse_statement(&query.query) else {
         // The node reports the syntax error.

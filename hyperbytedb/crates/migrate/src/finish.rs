@@ -17,7 +17,7 @@ use super::{StateFileArgs, TargetOptions, report};
 
 /// A data directory's snapshot time is a few minutes after InfluxDB's last write.
 const BACKFILL_MARGIN_NS: i64 = 600_000_000_000;
-/// How long backfills may make no progress.
+/// How long to wait for backfills that make no progress.
 const BACKFILL_STALL_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -67,7 +67,7 @@ impl CancelCommand {
 }
 
 impl FinishCommand {
-    /// Every step can be repeated, so a failed attempt leaves the migration open.
+    /// Every step is idempotent. A failed attempt leaves the migration open, so that it can be retried.
     pub fn run(&self) -> Result<(), CommandError> {
         let mut state = self
             .file
@@ -124,7 +124,7 @@ impl FinishCommand {
         Ok(())
     }
 
-    /// Returns the failures of continuous queries.
+    /// Starts the continuous queries and closes the migration. Returns the errors of the queries that failed.
     fn finish_on_node(
         &self,
         api: &mut NodeApi,
@@ -178,7 +178,7 @@ fn start_continuous_queries(
     let databases: Vec<_> = databases
         .filter(|database| database.run.is_some())
         .collect();
-    // A query may read any database, and clients may have written into it since it exists.
+    // A query may read any database, and clients may have written to it ever since it was created.
     let times = databases
         .iter()
         .flat_map(|database| [database.created_ns, database.run.map(|run| run.as_of_ns)]);
@@ -207,7 +207,7 @@ fn start_continuous_queries(
     }
     let created_count = created.len();
     created.retain(CreateContinuousQuery::aggregates_by_time);
-    // A backfill only waits for those that exist when it starts, so queries that read no other's results go first.
+    // A backfill waits only for backfills that already exist, so start a query before those that read its output.
     let mut pending: Vec<&CreateContinuousQuery> = created.iter().collect();
     while !pending.is_empty() {
         let is_blocked = |query: &CreateContinuousQuery| {
@@ -224,7 +224,7 @@ fn start_continuous_queries(
             let error = query_rows(session, &backfill_statement(query, since_ns))
                 .err()
                 .map(|error| redact(&error));
-            // An interrupted `finish` has started it.
+            // Ignore a backfill that an interrupted `finish` has already started.
             failures.extend(error.filter(|error| !error.contains("is being backfilled already")));
         }
         pending = blocked;
@@ -270,7 +270,7 @@ fn backfill_statement(query: &CreateContinuousQuery, since_ns: i64) -> String {
 
 const STALLED_MESSAGE: &str = "is stalled: are continuous queries enabled on the node?";
 
-/// Waits until no backfill of the queries runs. Returns the reasons of those that are not finished.
+/// Waits until none of the queries' backfills is running. Returns an error message for each unfinished one.
 fn wait_for_backfills(
     session: &mut HttpSession,
     queries: &[CreateContinuousQuery],

@@ -1,10 +1,10 @@
-//! `hyperbytedb migrate` and `hyperbytedb shadow`: copy an InfluxDB 1.x to a node, and verify the result.
+//! `hyperbytedb migrate` and `hyperbytedb shadow`: copy an InfluxDB 1.x server to a node, and verify the result.
 //!
-//! Both are clients of a running node, so limits, back-pressure and replication apply as to every write. The node keeps
+//! Both are clients of a running node, so limits, back-pressure and replication apply as usual. The node keeps
 //! the state of the migration and gives the copied data a lower version than all client writes
 //! (`storage::migration`), so runs can be repeated and killed at any point. A run describes the source's schema
 //! (`schema`), divides each policy's time into ranges (`ranges`), and replaces and verifies those that have changed
-//! (`worker`, `verification`). The state file only serves `migrate status`.
+//! (`worker`, `verification`). The state file is used only by `migrate status`.
 
 mod chunks;
 mod continuous_queries;
@@ -39,9 +39,9 @@ use selection::MigrationSelection;
 pub use shadow::ShadowCommand;
 use source::SourceOptions;
 
-/// The name of the subscriptions by which InfluxDB copies new points to the node.
+/// The name of the subscriptions through which InfluxDB forwards new points to the node.
 const SUBSCRIPTION: &str = "hyperbytedb";
-/// The database that `shadow subscribe` writes its test point to, and drops again.
+/// The temporary database that `shadow subscribe` writes its test point to.
 const PROBE_DATABASE: &str = "_hyperbytedb_probe";
 
 /// Copy databases and users from InfluxDB 1.x to this node, and verify that nothing is missing
@@ -72,7 +72,7 @@ enum MigrateSubcommand {
     Cancel(finish::CancelCommand),
 }
 
-/// The node that is migrated to.
+/// The target node of the migration.
 #[derive(Debug, Clone, Args)]
 pub struct TargetOptions {
     /// URL of the HyperbyteDB node (default: --url)

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// The reason for points that InfluxDB is about to remove, too.
+/// The loss reason for points that have expired in InfluxDB too.
 pub const EXPIRED: &str = "older than the retention policy keeps points";
-/// The reason for points that only a client's ALTER has made too old.
+/// The loss reason for points that have expired only because a client shortened the retention policy.
 pub const EXPIRED_BY_CLIENT: &str =
     "older than the duration that a client has given the retention policy here";
-/// The reason for points that InfluxDB keeps and the node would not.
+/// The loss reason for points that InfluxDB retains but the node would expire.
 pub const EXPIRED_ON_NODE: &str =
     "the retention policy here is shorter than in InfluxDB: lengthen it and run again";
-/// The reason for strings that are copied as InfluxDB shows them.
+/// The loss reason for invalid UTF-8 strings, which are copied with replacement characters.
 pub const NOT_UTF8: &str =
     "texts that are not UTF-8 have U+FFFD for each wrong byte, as in InfluxDB's JSON";
 
@@ -30,7 +30,7 @@ pub struct LossSummary(pub BTreeMap<String, LossTotal>);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LossTotal {
     pub count: u64,
-    /// The location of the first one.
+    /// The location of the first loss.
     #[serde(rename = "place")]
     pub location: String,
 }

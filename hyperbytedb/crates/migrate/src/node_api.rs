@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 /// The node may read a whole shard before it responds.
 const TIMEOUT: Duration = Duration::from_secs(3600);
-/// All operations can be repeated. A cluster is unavailable for some seconds when its leader fails.
+/// All operations are safe to retry. A cluster is unavailable for a few seconds when its leader fails.
 const MAX_ATTEMPTS: u32 = 30;
 
 pub struct NodeApi {

@@ -14,7 +14,7 @@ use super::MigrationArgs;
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, SourceShard};
 
-/// The size of a shard that is read within seconds.
+/// The preferred maximum size of the sampled shard, so that it is read within seconds.
 const SAMPLE_BYTES: u64 = 256 << 20;
 
 #[derive(Debug, Clone, Args)]
@@ -67,7 +67,7 @@ impl PlanCommand {
         self.estimate(&source, &shards)
     }
 
-    /// Reads one shard to estimate how much there is in all of them.
+    /// Reads one sample shard to estimate the total number of values and the read time.
     fn estimate(
         &self,
         source: &MigrationSource,

@@ -1,7 +1,7 @@
 //! Divides the time of a retention policy into the ranges that are replaced and verified together.
 //!
-//! The ranges of a completely known policy cover all time, not only that of its shards. Points that were copied into a
-//! shard which InfluxDB has dropped since are thus removed with the next range.
+//! If all shards of a policy are known, its ranges cover all time, including the gaps between shards. Points copied
+//! from a shard that InfluxDB has since dropped are then removed when the adjacent range is replaced.
 
 use super::source::SourceShard;
 
@@ -13,7 +13,7 @@ pub struct ShardRange {
     pub shards: Vec<SourceShard>,
 }
 
-/// The ranges within the `selected` times, in the order of time.
+/// Groups shards into ranges, clipped to the `selected` time range and sorted by time.
 pub fn split_into_ranges(
     mut shards: Vec<SourceShard>,
     is_complete: bool,

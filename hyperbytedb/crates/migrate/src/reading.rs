@@ -1,4 +1,4 @@
-//! Reads shards, and decides which of their points the node gets.
+//! Reads shards and selects the points to copy to the node.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -9,26 +9,26 @@ use points::{FieldColumn, Table, Values};
 use super::losses::{DataLoss, EXPIRED, LossSummary};
 use super::source::OpenShard;
 
-/// The times of the points that the node gets, in nanoseconds since 1970.
+/// The time bounds of the points to copy, in nanoseconds since 1970.
 #[derive(Debug, Clone, Copy)]
 pub struct CopyWindow {
-    /// The selected times, both inclusive.
+    /// The selected time range, both ends inclusive.
     pub first: i64,
     pub last: i64,
-    /// The node removes earlier points.
+    /// The retention cutoff on the node.
     pub retained_since: i64,
-    /// InfluxDB removes earlier points.
+    /// The retention cutoff in InfluxDB.
     pub source_retained_since: i64,
-    /// The reason for the points between the two.
+    /// The loss reason for points between the two cutoffs.
     pub expiry_reason: &'static str,
-    /// Earlier points are copied but not compared, because they may have expired by then.
+    /// Earlier points are copied but not compared, because they may expire before they are verified.
     pub compared_since: i64,
 }
 
 /// Reads shards and passes on the points to store. Returns the losses.
 ///
 /// # Errors
-/// When a server stops responding, and the errors of `on_table`.
+/// When a server stops responding, or `on_table` fails.
 pub fn read_shards(
     shards: Vec<OpenShard<'_>>,
     window: CopyWindow,
@@ -89,8 +89,8 @@ fn filter_to_window(table: Table, window: CopyWindow, losses: &mut LossSummary) 
     }
 }
 
-/// Splits a table if a write cannot express it: with two types of a field, or with numbers that are not finite, which are
-/// left out.
+/// Splits a table that a single write cannot express: one with several types for a field, or with non-finite
+/// numbers, which are dropped.
 fn split_into_writable(mut table: Table, losses: &mut LossSummary) -> Vec<Table> {
     let mut has_gaps = false;
     for field in &mut table.fields {
@@ -139,7 +139,7 @@ fn has_mixed_types(table: &Table) -> bool {
     fields.any(|field| !names.insert(&field.name))
 }
 
-/// Marks infinite numbers as missing. Returns their count.
+/// Marks non-finite numbers as absent. Returns their count.
 fn drop_non_finite(field: &mut FieldColumn) -> u64 {
     let Values::Float(values) = &mut field.values else {
         return 0;
@@ -160,7 +160,7 @@ fn drop_non_finite(field: &mut FieldColumn) -> u64 {
     dropped
 }
 
-/// The rows that have a field, in tables without gaps.
+/// Splits a table into runs of consecutive rows that have at least one field value.
 fn rows_with_fields(table: &Table) -> Vec<Table> {
     let has_field = |row: &usize| table.fields.iter().any(|field| field.is_present(*row));
     let rows: Vec<usize> = (0..table.rows()).filter(has_field).collect();

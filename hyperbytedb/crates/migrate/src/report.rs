@@ -108,7 +108,7 @@ fn describe(outcome: ValueOutcome) -> &'static str {
 /// Decides success or failure from the totals, which include the differences that are not printed.
 ///
 /// # Errors
-/// When the node lacks something, or not everything was compared.
+/// When the node's data differs from the source, or the comparison was incomplete.
 pub fn verdict(report: &MigrationReport, allows_client_changes: bool) -> Result<(), CommandError> {
     let outcomes = || {
         report

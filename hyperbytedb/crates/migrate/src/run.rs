@@ -154,8 +154,8 @@ impl VerifyCommand {
     }
 }
 
-/// Removes the jobs of policies that the node has not created, and returns a note for each. That happens when a later
-/// `shadow subscribe` has seen that InfluxDB no longer has them.
+/// Removes the jobs of policies that the node did not create, and returns a note for each. This happens when a
+/// `shadow subscribe` that ran after the source snapshot found that InfluxDB had dropped them.
 fn skip_dropped_policies(jobs: &mut Vec<MigrationJob>) -> BTreeSet<String> {
     let skipped = jobs.extract_if(.., |job| {
         matches!(job.target, JobTarget::Absent(ValueOutcome::Missing))
@@ -190,14 +190,15 @@ fn check_time_range(
     Ok(())
 }
 
-/// The ranges of all selected policies, the newest first. Policies that InfluxDB no longer has get an empty one.
+/// Plans one job per range of the selected policies, newest first. A policy that InfluxDB has dropped gets an empty
+/// range.
 fn plan_jobs(
     source: &MigrationSource,
     selection: &MigrationSelection,
     status: &Status,
     problems: &mut Vec<String>,
 ) -> Vec<MigrationJob> {
-    // By the names in InfluxDB, each with its duration there.
+    // Maps InfluxDB's database and policy names to the policy's duration in InfluxDB.
     let mut policies: BTreeMap<(&str, &str), Option<i64>> = BTreeMap::new();
     for database in status.databases.values() {
         let Some(source_name) = database.source_name.as_deref() else {

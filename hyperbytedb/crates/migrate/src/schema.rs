@@ -10,7 +10,7 @@ use super::selection::MigrationSelection;
 use super::source::MigrationSource;
 use super::{MigrationArgs, PROBE_DATABASE, SUBSCRIPTION, SchemaPart, continuous_queries};
 
-/// The request that makes the node's schema follow the source.
+/// Builds the request that syncs the node's schema with the source.
 pub fn sync_request(
     args: &MigrationArgs,
     selection: &MigrationSelection,

@@ -1,4 +1,4 @@
-//! The part of an InfluxDB that is migrated, and the names that it gets.
+//! Selects the databases, policies and time range to migrate, and maps source names to target names.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,12 @@ use migration_protocol::Status;
 
 use super::PROBE_DATABASE;
 
-/// The database in which an InfluxDB keeps its own metrics.
+/// The database in which InfluxDB keeps its own metrics.
 const INTERNAL_DATABASE: &str = "_internal";
 
 #[derive(Debug, Clone, Args)]
 pub struct MigrationSelection {
-    /// Database to migrate; may be repeated. `INITIAL_SERIES:NEW` renames it (default: all except `_internal`)
+    /// Database to migrate; may be repeated. `OLD:NEW` renames it (default: all except `_internal`)
     #[arg(long = "db", visible_alias = "database", value_name = "NAME[:NEW]")]
     databases: Vec<String>,
     /// Migrate only this retention policy
@@ -33,13 +33,13 @@ pub struct MigrationSelection {
     /// End time of the points, inclusive, in RFC 3339 format
     #[arg(long)]
     end: Option<DateTime<Utc>>,
-    /// The names that earlier runs have given to databases.
+    /// The target names that earlier runs used, by source name.
     #[arg(skip)]
     earlier_names: BTreeMap<String, String>,
 }
 
 impl MigrationSelection {
-    /// The name that a database gets; `None` if it is not selected.
+    /// The name of a database on the target node; `None` if it is not selected.
     pub fn target_name<'a>(&'a self, database: &'a str) -> Option<&'a str> {
         if self.databases.is_empty() {
             let earlier = self.earlier_names.get(database).map(String::as_str);
@@ -56,10 +56,10 @@ impl MigrationSelection {
         renamed.find_map(|(old, new)| (old == database && !new.is_empty()).then_some(new))
     }
 
-    /// The selection with the names of the node's migration, checked against the source.
+    /// Applies the renames of earlier runs, and validates the selection against the source.
     ///
     /// # Errors
-    /// When it matches nothing.
+    /// When the selection matches nothing, or two databases would get the same name.
     pub fn resolve(&self, schema: &Schema, status: &Status) -> Result<Self, CommandError> {
         let earlier = status.databases.iter();
         let earlier = earlier
@@ -73,7 +73,7 @@ impl MigrationSelection {
             .iter()
             .map(|database| database.name.as_str())
             .collect();
-        // A database that InfluxDB has dropped can still be named, to drop it here.
+        // A database that InfluxDB has dropped can still be selected, so that it is dropped on the node too.
         let copied = selection.earlier_names.keys().filter(|_| status.is_open());
         let valid_names: Vec<&str> = names
             .iter()
@@ -120,12 +120,12 @@ impl MigrationSelection {
         Ok(selection)
     }
 
-    /// Returns true if only some times are selected.
+    /// Returns true if `--start` or `--end` is set.
     pub fn has_time_range(&self) -> bool {
         self.start.is_some() || self.end.is_some()
     }
 
-    /// Names that were given and that no database has.
+    /// The `--db` arguments that match none of `databases`.
     fn unknown_databases<'a>(&'a self, databases: &[&str]) -> Vec<&'a str> {
         let exists = |argument: &&str| {
             let old = argument.split_once(':').map_or(*argument, |(old, _)| old);
@@ -162,7 +162,7 @@ impl MigrationSelection {
 
 #[cfg(test)]
 impl MigrationSelection {
-    /// The databases that the options name.
+    /// Builds a selection from `--db` arguments.
     pub fn from_databases(databases: &[&str]) -> Self {
         Self {
             databases: databases.iter().map(ToString::to_string).collect(),

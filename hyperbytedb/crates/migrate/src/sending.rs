@@ -15,16 +15,16 @@ use storage::migration::VerifyScope;
 
 use super::losses::{DataLoss, EXPIRED, LossSummary};
 
-/// The size of a request, and of what the node holds in memory for it.
+/// The target size of a request body, which also bounds the node's memory use per request.
 const BODY_BYTES: usize = 4 << 20;
 
-/// Takes the rows of one series.
+/// A callback that receives the rows of one series.
 pub type TableSink<'a> = &'a mut dyn FnMut(&Table) -> Result<(), CommandError>;
 
 /// Passes the tables of `produce` to `post` in bodies of columnar MessagePack.
 ///
 /// # Errors
-/// Those of `produce` and `post`.
+/// When `produce` or `post` fails.
 pub fn encode_and_send<T>(
     produce: impl FnOnce(TableSink<'_>) -> Result<T, CommandError>,
     post: impl FnMut(Bytes) -> Result<(), CommandError> + Send,
@@ -64,15 +64,15 @@ pub fn encode_and_send<T>(
 /// Runs `produce` without sending its tables anywhere.
 ///
 /// # Errors
-/// Those of `produce`.
+/// When `produce` fails.
 pub fn discard<T>(
     produce: impl FnOnce(TableSink<'_>) -> Result<T, CommandError>,
 ) -> Result<T, CommandError> {
     produce(&mut |_| Ok(()))
 }
 
-/// Writes a body as part of a run, and records what the node rejects. A majority of a cluster stores it, so that the
-/// loss of one node loses nothing that was verified.
+/// Writes a body as part of a run, and records the points that the node rejects. It uses quorum consistency, so that
+/// verified data survives the loss of one node.
 ///
 /// # Errors
 /// When the node rejects the whole request, or does not respond for a long time.

@@ -1,4 +1,4 @@
-//! The history of a running InfluxDB 1.x, read by queries.
+//! Reads the schema and data of a running InfluxDB 1.x server through queries.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use super::chunks::read_chunks;
 use super::losses::DataLoss;
 use super::source::SourceShard;
 
-/// The server may read a whole shard before it answers.
+/// The server may read a whole shard before it responds.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The number of rows in each chunk of a response.
 const CHUNK_ROWS: usize = 10_000;
@@ -33,7 +33,7 @@ impl InfluxServer {
     /// Reads the schema.
     ///
     /// # Errors
-    /// When the server does not answer, or the user is not an admin.
+    /// When the server does not respond, or the user is not an admin.
     pub fn open(connection: &Connection) -> Result<Self, ConnectionError> {
         let mut session = connection.session()?;
         let schema = read_schema(&mut session)?;
@@ -53,7 +53,7 @@ impl InfluxServer {
     /// Reads the points of a shard, measurement by measurement.
     ///
     /// # Errors
-    /// When the server stops responding, or rejects a query; and the errors of `on_table`.
+    /// When the server stops responding or rejects a query, or `on_table` fails.
     pub fn read_shard(
         &self,
         index: usize,
@@ -61,7 +61,7 @@ impl InfluxServer {
     ) -> Result<(), CommandError> {
         let shard = &self.shards[index];
         let mut session = self.connection.session()?;
-        // Only MessagePack tells whole floats from integers.
+        // Unlike JSON, MessagePack distinguishes floats without a fraction from integers.
         let connection = self.connection.clone();
         let mut msgpack_session = connection
             .with_header("accept", "application/x-msgpack")
@@ -103,7 +103,7 @@ impl InfluxServer {
     }
 }
 
-/// The rows of a statement. InfluxDB cuts a response off at `max-row-limit`, unless it is chunked.
+/// Runs a statement and returns its rows. InfluxDB truncates a response at `max-row-limit` unless it is chunked.
 fn query_chunked(
     session: &mut HttpSession,
     statement: &str,
@@ -157,7 +157,8 @@ fn read_user(session: &mut HttpSession, user: &ResultRow) -> Result<User, Connec
     })
 }
 
-/// MessagePack does not tell small unsigned integers from others.
+/// Lists the unsigned fields of a measurement. MessagePack does not distinguish small unsigned integers from signed
+/// ones.
 fn unsigned_fields(
     session: &mut HttpSession,
     shard: &SourceShard,

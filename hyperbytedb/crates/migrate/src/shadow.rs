@@ -1,4 +1,4 @@
-//! `hyperbytedb shadow`: InfluxDB forwards new writes to a node through subscriptions, unnoticed by its clients.
+//! `hyperbytedb shadow`: InfluxDB forwards new writes to a node through subscriptions, without affecting its clients.
 
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ use super::selection::MigrationSelection;
 use super::source::MigrationSource;
 use super::{MigrationArgs, PROBE_DATABASE, SUBSCRIPTION, schema};
 
-/// How long the test point may take.
+/// How long to wait for the test point to arrive.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -108,7 +108,7 @@ impl SubscribeCommand {
             .iter()
             .for_each(|note| warn(&format!("note: {note}")));
 
-        // Subscriptions outside of the selection must keep working.
+        // Reuse the password, so that existing subscriptions outside the selection keep working.
         let password = existing_password(source.schema())
             .unwrap_or_else(|| uuid::Uuid::new_v4().simple().to_string());
         api.call::<()>(
@@ -213,7 +213,7 @@ fn send_test_point(
 ) -> Result<(), CommandError> {
     create_subscription(influxdb, PROBE_DATABASE, "probe", destination)?;
     let (started, path) = (Instant::now(), format!("/write?db={PROBE_DATABASE}"));
-    // InfluxDB starts a subscription in the background, and does not copy the points before that.
+    // InfluxDB starts a subscription in the background, and does not forward points until then.
     while started.elapsed() < PROBE_TIMEOUT {
         let response = write_with_retry(
             influxdb,
@@ -351,8 +351,8 @@ fn show_status(args: &MigrationArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// The points that our subscriptions have delivered, and the writes that were dropped. InfluxDB counts those that
-/// overflow its queues only for all subscriptions together.
+/// Counts the points that our subscriptions forwarded and the writes that were dropped. InfluxDB reports queue
+/// overflows only as a total over all subscriptions.
 fn count_copies(statistics: &serde_json::Value) -> (u64, u64) {
     let (mut copied, mut dropped, mut other_failures, mut all_failures) = (0, 0, 0, 0);
     for series in statistics["results"][0]["series"]

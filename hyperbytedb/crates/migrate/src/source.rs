@@ -1,4 +1,4 @@
-//! The source of a migration: the files of an InfluxDB, a backup, or a running server.
+//! The source of a migration: InfluxDB's data directory, a backup, or a running server.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,13 +21,13 @@ use super::server::InfluxServer;
 
 /// The optional prefix of a backup's path.
 const BACKUP_PREFIX: &str = "backup:";
-/// How long after a write InfluxDB may still deliver its copy.
+/// The maximum delay between a write and InfluxDB forwarding it to the node.
 const COPY_DELAY: Duration = Duration::from_secs(300);
-/// The number of shards by which a server is recognised.
+/// The number of recent shards used to identify a server.
 const IDENTITY_SHARDS: usize = 32;
 const MISSING_SHARD_HINT: &str = "add --missing-shards-are-empty if you know that it has no points";
 
-/// The InfluxDB that is migrated.
+/// The source InfluxDB of the migration.
 #[derive(Debug, Clone, Args)]
 pub struct SourceOptions {
     /// Source: a stopped InfluxDB's data directory, a backup directory, or a running InfluxDB's URL or HOST:PORT
@@ -72,7 +72,7 @@ pub struct SourceShard {
     /// Nanoseconds since 1970; the end is exclusive.
     pub start: i64,
     pub end: i64,
-    /// The size of the files; 0 if only the server knows it.
+    /// The size of the files; 0 if the source is a running server.
     pub bytes: u64,
 }
 
@@ -124,7 +124,7 @@ impl SourceOptions {
         }
         let path = Path::new(self.from.strip_prefix(BACKUP_PREFIX).unwrap_or(&self.from));
         if self.from.contains('@') && !path.exists() {
-            // It may be a URL with a password, which the errors of files would quote.
+            // It may be a URL with a password, which a file error would reveal.
             let from = redact_url(&self.from);
             return Err(format!(
                 "{from} is neither a directory nor a URL that begins with http:// or https://"
@@ -152,8 +152,8 @@ impl SourceOptions {
     }
 }
 
-/// The time of the state in a server's directories. They may be an old snapshot of a disk, which must not replace the
-/// copies that have arrived since.
+/// Estimates when the directories were last written. They may be an old disk snapshot, which must not overwrite
+/// points that InfluxDB has forwarded since.
 fn snapshot_time(directories: &[&PathBuf]) -> Option<i64> {
     let newest = directories
         .iter()
@@ -232,7 +232,7 @@ impl MigrationSource {
         shards.collect()
     }
 
-    /// Returns true if the shards are all that InfluxDB held of a policy, so that other points may be removed.
+    /// Returns true if the source has all of a policy's shards, so that surplus points on the node may be removed.
     pub fn is_complete(&self, database: &str, policy: &str) -> bool {
         let Self::Files(files) = self else {
             return true;
@@ -303,10 +303,10 @@ impl OpenShard<'_> {
         }
     }
 
-    /// Reads the points. Each table has rows of one series, in the order of time.
+    /// Reads the points. Each table has rows of one series, sorted by time.
     ///
     /// # Errors
-    /// When a server stops responding, and the errors of `on_table`.
+    /// When a server stops responding, or `on_table` fails.
     pub fn read(
         self,
         on_table: &mut dyn FnMut(Result<Table, DataLoss>) -> Result<(), CommandError>,

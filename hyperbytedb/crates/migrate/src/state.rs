@@ -1,4 +1,4 @@
-//! The state file: the report of the last run as lines of JSON, for `migrate status`. No decision depends on it.
+//! The state file: the report of the last run in JSON Lines format. It is informational, for `migrate status`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -36,7 +36,7 @@ pub enum ReportEntry {
 pub struct Endpoints {
     pub from: String,
     pub to: String,
-    /// The selected times, in nanoseconds since 1970.
+    /// The selected time range, in nanoseconds since 1970.
     pub start: Option<i64>,
     pub end: Option<i64>,
 }
@@ -48,7 +48,7 @@ pub struct CopiedShard {
     pub policy: String,
     pub shard: u64,
     pub bytes: u64,
-    /// Nanoseconds since 1970, like the times of the range.
+    /// In nanoseconds since 1970, like `first` and `last`.
     #[serde(rename = "at")]
     pub copied_at_ns: i64,
     pub seconds: f64,
@@ -69,7 +69,7 @@ pub struct PolicyReport {
     pub database: String,
     pub policy: String,
     pub shards: usize,
-    /// The shards that an earlier run has verified, and that were not read again.
+    /// The number of shards that were skipped because an earlier run verified them.
     pub unchanged_shards: usize,
     pub values: u64,
     pub bytes: u64,
@@ -87,9 +87,9 @@ pub struct ValueDifference {
     /// A measurement, or a field of a series.
     #[serde(rename = "what")]
     pub subject: String,
-    /// `None` in files of earlier versions.
+    /// `None` in files written by earlier versions.
     pub outcome: Option<ValueOutcome>,
-    /// The differing values that InfluxDB and the node have.
+    /// The number of differing values in InfluxDB and on the node.
     #[serde(rename = "values_there")]
     pub source_values: u64,
     #[serde(rename = "values_here")]
@@ -114,7 +114,7 @@ impl MigrationReport {
     /// Reads a state file. A killed run may have left a torn line in it.
     ///
     /// # Errors
-    /// When it cannot be read, or is another kind of file.
+    /// When the file cannot be read, or is not a state file.
     pub fn read(path: &Path) -> Result<Self, CommandError> {
         let text = fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
         let start = br#"{"begun":"#;
@@ -157,10 +157,10 @@ pub struct StateWriter {
 }
 
 impl StateWriter {
-    /// Starts the report of a run, in place of the last one.
+    /// Starts a new report, replacing that of the previous run.
     ///
     /// # Errors
-    /// When the file cannot be written, or is another kind of file.
+    /// When the file cannot be written, or is not a state file.
     pub fn begin(path: &Path, endpoints: Endpoints) -> Result<Self, CommandError> {
         if path.exists() {
             MigrationReport::read(path)?;
@@ -177,11 +177,11 @@ impl StateWriter {
     /// Opens an existing file to add to it.
     ///
     /// # Errors
-    /// As [`StateWriter::begin`].
+    /// See [`StateWriter::begin`].
     pub fn resume(path: &Path) -> Result<Self, CommandError> {
         let report = MigrationReport::read(path)?;
         let mut file = OpenOptions::new().append(true).open(path)?;
-        // This ends a torn line.
+        // Terminate a torn last line, if any.
         file.write_all(b"\n")?;
         Ok(Self { file, report })
     }

@@ -1,6 +1,6 @@
 //! Verifies that the node holds every value of a range of the source.
 //!
-//! Digests by measurement prove equality without moving points. Measurements whose digests differ are read again and
+//! Per-measurement digests prove equality without sending points. Measurements whose digests differ are read again and
 //! compared value by value on the node, which knows from each value's version whether a client caused the difference.
 
 use std::collections::{BTreeMap, HashMap};
@@ -19,7 +19,7 @@ use super::sending::{TableSink, encode_and_send};
 
 /// The number of findings that are kept for each outcome. All are counted.
 const MAX_EXAMPLES: usize = 20;
-/// The number of fields of a range whose matches are kept, in order to name those with surplus values.
+/// The maximum number of fields per range whose match counts are tracked, to report the fields with surplus values.
 const MAX_MATCHED_FIELDS: usize = 200_000;
 
 /// The digests of the source's values, by measurement.
@@ -44,10 +44,10 @@ impl SourceDigests {
     }
 }
 
-/// The differences between the two sides.
+/// The differences between the source and the node.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Findings {
-    /// The number of values.
+    /// The number of values for each outcome.
     pub totals: BTreeMap<ValueOutcome, u64>,
     pub examples: Vec<FieldFinding>,
 }
@@ -81,7 +81,7 @@ impl Findings {
         }
     }
 
-    /// Returns true if the migration has failed to reproduce something.
+    /// Returns true if there is a difference that the migration itself caused.
     pub fn has_faults(&self) -> bool {
         self.totals.keys().copied().any(is_fault)
     }
@@ -95,7 +95,7 @@ pub fn is_fault(outcome: ValueOutcome) -> bool {
     )
 }
 
-/// The values of a measurement on the node that the source has, too.
+/// Counts the values of a measurement that match between the node and the source.
 #[derive(Default)]
 struct MatchCounts {
     migrated: u64,
@@ -107,7 +107,7 @@ struct MatchCounts {
 /// Compares a scope of the node with the source. `reread_source` passes on the source's points once more.
 ///
 /// # Errors
-/// When one of the two sides cannot be read.
+/// When the source or the node cannot be read.
 pub fn verify(
     api: &mut NodeApi,
     scope: &VerifyScope,
@@ -168,7 +168,7 @@ pub fn verify(
             measurement: name.to_string(),
             matched: matched.by_field.into_iter().collect(),
         };
-        // The list is empty if a client has only overwritten a value since the digests were made.
+        // The list is empty if the only cause is a client overwriting a value after the digests were computed.
         let surplus: Vec<FieldFinding> = api.call("surplus", &request)?;
         if !surplus.is_empty() {
             *findings.totals.entry(ValueOutcome::Surplus).or_default() +=
@@ -181,7 +181,7 @@ pub fn verify(
     Ok(findings)
 }
 
-/// Has the node look up every value of some measurements.
+/// Sends every value of the differing measurements to the node for comparison.
 fn compare_values(
     api: &mut NodeApi,
     scope: &VerifyScope,

@@ -20,18 +20,18 @@ use super::sending::{TableSink, discard, encode_and_send, write_body};
 use super::source::{MigrationSource, OpenShard};
 use super::verification::{Findings, SourceDigests, verify};
 
-/// The header of writes that copy the history of another database.
+/// The header that marks a write as an import of historical data.
 const IMPORT_HEADER: (&str, &str) = ("x-hyperbytedb-import", "true");
-/// Points that expire this soon are not compared, in nanoseconds; less in short policies.
+/// Points that expire within this many nanoseconds are not compared. Short policies use a smaller margin.
 const EXPIRY_MARGIN_NS: i64 = 3_600_000_000_000;
 
-/// A range of a policy, with what is known about it on both sides.
+/// One time range of a retention policy to copy and verify.
 pub struct MigrationJob {
     pub source_database: String,
-    /// The names and times on the node.
+    /// The database, policy and time range on the node.
     pub scope: VerifyScope,
     pub range: ShardRange,
-    /// Whether the source has all of the policy.
+    /// Whether the source has all shards of the policy.
     pub is_complete: bool,
     pub source_duration_ns: i64,
     pub target: JobTarget,
@@ -48,7 +48,7 @@ pub struct JobResult {
     pub digest: Digest,
     pub findings: Findings,
     pub losses: LossSummary,
-    /// An earlier run has verified the same contents.
+    /// True if an earlier run verified the same contents.
     #[serde(skip)]
     pub is_unchanged: bool,
     #[serde(skip)]
@@ -232,7 +232,7 @@ impl<'a> MigrationWorker<'a> {
             None => discard(read_source)?,
         };
         losses.extend(&rejected);
-        // What could not be read now may have been copied before, and must stay.
+        // Data that is unreadable now may have been copied by an earlier run, and must not be removed.
         let is_complete = job.is_complete && !losses.is_serious();
         if run.is_some() && is_complete {
             self.api.call::<()>("replace", &job.scope)?;

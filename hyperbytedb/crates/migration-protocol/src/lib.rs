@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use storage::migration::{OriginDigests, RunRecord, VerifiedRange, VerifyScope};
 use storage::{PolicyChange, Privilege, Subscription, Version};
 
-/// The user as which InfluxDB sends copies of its writes. InfluxDB publishes the password in `/debug/vars`, so the user
-/// has no privileges: `WRITE` would allow deletes. Its points only last until the next run.
+/// The user that InfluxDB logs in as to forward writes. InfluxDB exposes the password in `/debug/vars`, so the user
+/// has no privileges: `WRITE` would allow deletes. The points it writes are replaced by the next run.
 pub const COPY_USER: &str = "hyperbytedb_migration";
 
-/// A duration for people.
+/// Formats a retention duration for display; 0 is `INF`.
 #[must_use]
 pub fn describe_duration(duration_ns: i64) -> String {
     match duration_ns {
@@ -21,12 +21,12 @@ pub fn describe_duration(duration_ns: i64) -> String {
     }
 }
 
-/// The schema of the old server, as far as it is selected.
+/// The selected part of the source's schema.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct SyncRequest {
-    /// Facts by which the server is recognised, each as `kind:value`.
+    /// Markers that identify the source server, each as `kind:value`.
     pub source_marks: BTreeSet<String>,
-    /// When the server had this state, in nanoseconds since 1970; `None` if it has it now.
+    /// The time of the source snapshot, in nanoseconds since 1970; `None` for a running server.
     pub as_of_ns: Option<i64>,
     /// Whether points will be copied.
     pub is_run: bool,
@@ -37,9 +37,9 @@ pub struct SyncRequest {
     /// Skips the checks that the source is current and comes from the same server.
     pub is_forced: bool,
     pub databases: Vec<SourceDatabase>,
-    /// Databases here that were copied from one that the server no longer has.
+    /// Databases on the node whose source database has been dropped.
     pub removed_databases: Vec<String>,
-    /// The only policy that is migrated.
+    /// If set, only this policy is migrated.
     pub policy: Option<String>,
     pub includes_subscriptions: bool,
     /// `None` leaves the users as they are.
@@ -48,7 +48,7 @@ pub struct SyncRequest {
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct SourceDatabase {
-    /// The name here.
+    /// The name on the target node.
     pub name: String,
     pub source_name: String,
     pub default_policy: String,
@@ -64,7 +64,7 @@ pub struct SourceUser {
     /// `None` if the source does not reveal it.
     pub hash: Option<String>,
     pub is_admin: bool,
-    /// By the name of the database on the old server.
+    /// Keyed by the database name on the source server.
     pub privileges: BTreeMap<String, Privilege>,
 }
 
@@ -72,7 +72,7 @@ pub struct SourceUser {
 pub struct SyncResponse {
     /// The version of the points that the run copies.
     pub run: Option<Version>,
-    /// Differences that are meant to stay.
+    /// Intentional differences from the source.
     pub notes: Vec<String>,
     /// Parts of the schema that could not be migrated.
     pub problems: Vec<String>,
@@ -81,16 +81,16 @@ pub struct SyncResponse {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StatusRequest {
-    /// As [`SyncRequest::as_of_ns`].
+    /// See [`SyncRequest::as_of_ns`].
     pub as_of_ns: Option<i64>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Status {
-    /// When the open or last migration was opened, in nanoseconds since 1970.
+    /// When the current or most recent migration was opened, in nanoseconds since 1970.
     pub opened_ns: Option<i64>,
     pub closed_ns: Option<i64>,
-    /// All databases here, and those of the migration that clients have dropped.
+    /// All databases on the node, plus migrated databases that clients have dropped.
     pub databases: BTreeMap<String, DatabaseStatus>,
 }
 
@@ -105,9 +105,9 @@ impl Status {
 pub struct DatabaseStatus {
     /// Nanoseconds since 1970; `None` if it does not exist.
     pub created_ns: Option<i64>,
-    /// The name on the old server, if the migration copies into it.
+    /// The name on the source server, if this database is a migration target.
     pub source_name: Option<String>,
-    /// The version of the source that the request has asked about.
+    /// The version that corresponds to the source snapshot named in the request.
     pub source_version: Option<Version>,
     pub run: Option<RunRecord>,
     pub queries: Vec<String>,
@@ -118,13 +118,13 @@ pub struct DatabaseStatus {
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct PolicyStatus {
-    /// 0 means for ever.
+    /// 0 means infinite.
     pub duration_ns: i64,
-    /// A client has set the duration during the migration.
+    /// True if a client set the duration during the migration.
     pub has_client_duration: bool,
 }
 
-/// A [`ValueDigest`] with its sum in hexadecimal digits, since JSON has no numbers of 128 bits.
+/// A [`ValueDigest`] whose sum is serialised as hexadecimal, because JSON has no 128-bit numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Digest {
     pub values: u64,
@@ -148,7 +148,7 @@ impl From<ValueDigest> for Digest {
     }
 }
 
-/// The digests of a measurement, as [`OriginDigests`].
+/// The digests of a measurement; see [`OriginDigests`].
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct MeasurementDigests {
     pub migrated: Digest,
@@ -170,7 +170,7 @@ impl From<OriginDigests> for MeasurementDigests {
 pub struct SurplusRequest {
     pub scope: VerifyScope,
     pub measurement: String,
-    /// The ids of fields, each with the number of its migrated values that the source has.
+    /// Pairs of a field id and the number of its migrated values that match the source.
     pub matched: Vec<(u64, u64)>,
 }
 

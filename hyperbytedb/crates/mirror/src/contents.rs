@@ -1,4 +1,4 @@
-//! The contents of a bucket, and the differences to the node.
+//! Tracks the contents of a bucket and how they differ from the node's files.
 
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -19,11 +19,11 @@ pub struct BucketContents {
     obsolete: Vec<(Instant, String)>,
 }
 
-/// Tells files with the same path apart, which a node has after it was restored from the backup of another one.
+/// Distinguishes different files with the same path, which occur after a node is restored from another node's backup.
 #[derive(Debug, Clone)]
 struct Fingerprint {
     bytes: u64,
-    /// Empty for files of earlier versions.
+    /// Empty for files written by earlier versions.
     crc32c: Vec<u32>,
 }
 
@@ -203,7 +203,7 @@ mod tests {
         for file in node.files() {
             contents.record_upload_started(file);
         }
-        // The bucket never learns of `b` when both files are compacted into another one.
+        // The upload of `b` is never confirmed before both files are compacted into `c`.
         contents.record_uploaded(node.files().next().unwrap());
         contents.record_manifest(&node, now);
         assert_eq!(contents.due_for_deletion(now, Duration::ZERO), [""; 0]);

@@ -34,7 +34,7 @@ const MANIFEST_KEY: &str = "manifest.json.gz";
 /// The number of concurrent transfers.
 const CONCURRENT_UPLOADS: usize = 8;
 
-/// The reason why the bucket is incomplete, or why no node can be restored from it.
+/// An error in mirroring to the bucket, or in restoring from it.
 #[derive(Debug, thiserror::Error)]
 pub enum MirrorError {
     #[error("{0}")]

@@ -1,8 +1,8 @@
 //! The ownership of a bucket, which keeps two databases from deleting each other's files.
 //!
-//! An object in the bucket holds the id of its owner's catalog. A restore creates a catalog with a new id, so it leaves
-//! a file in the node's meta directory with the ids that this node replaces. The next start takes the bucket over from
-//! one of these and removes the file. The bucket is never without an owner in between, so no other node can claim it.
+//! An object in the bucket holds the id of its owner's catalog. A restore creates a catalog with a new id, so it writes
+//! the ids that it replaces to a file in the node's meta directory. On its next start, the node takes over the bucket
+//! from one of these ids and removes the file. The bucket always has an owner, so no other node can claim it meanwhile.
 
 use std::fs::{self, File};
 use std::io::{self, Write};

@@ -20,7 +20,7 @@ pub struct RecoverySummary {
     pub taken_ns: i64,
 }
 
-/// A node in a bucket.
+/// A node's mirror in a bucket.
 pub struct MirroredNode {
     bucket: Bucket,
     manifest: Manifest,

@@ -1,4 +1,4 @@
-//! Blocking reads of files in the bucket, for the threads of the engine.
+//! Blocking reads of files in the bucket, for the storage engine's threads.
 
 use std::io;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub struct BucketFiles {
 }
 
 impl BucketFiles {
-    /// Prepares access without a request to the bucket.
+    /// Creates the reader without contacting the bucket.
     ///
     /// # Errors
     /// When the settings are invalid.

@@ -29,16 +29,16 @@ const POLL_INTERVAL_FACTOR: u32 = 50;
 /// The delay after an error.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// The time that startup waits for the bucket.
+/// How long startup waits for the bucket.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Bytes uploaded to the bucket.
 pub const BYTES_SENT: &str = "hyperbytedb_bucket_sent_bytes_total";
 /// Failed attempts to bring the bucket up to date.
 pub const FAILURES: &str = "hyperbytedb_bucket_failures_total";
-/// Files that wait for their upload.
+/// Files waiting to be uploaded.
 pub const FILES_WAITING: &str = "hyperbytedb_bucket_waiting_files";
-/// Bytes that wait for their upload.
+/// Bytes waiting to be uploaded.
 pub const BYTES_WAITING: &str = "hyperbytedb_bucket_waiting_bytes";
 
 /// The reason why the bucket is out of date, if it is. Cheap to clone.
@@ -77,7 +77,7 @@ pub struct MirrorWorker {
     upload_after: i64,
     cache_bytes_max: u64,
     status: MirrorStatus,
-    /// `None` until the bucket was listed.
+    /// `None` until the bucket has been listed.
     contents: Option<BucketContents>,
     /// The hash of the manifest in the bucket.
     manifest_hash: Option<u64>,
@@ -119,7 +119,7 @@ impl MirrorWorker {
             manifest_hash: None,
             scan_duration: Duration::ZERO,
         };
-        // The bucket is listed later, because a list of a million objects takes minutes.
+        // The bucket is listed later, because listing a million objects takes minutes.
         match tokio::time::timeout(STARTUP_TIMEOUT, mirror.claim()).await {
             Ok(Err(error)) if error.is_permanent() => return Err(error),
             Ok(Err(error)) => status.set(Some(error.to_string())),
@@ -204,7 +204,7 @@ impl MirrorWorker {
             self.bucket.delete(&object_key(&path)).await?;
             contents.record_deleted(&path);
         }
-        // The backup keeps all its files on disk.
+        // The backup pins its files on disk, so release it before evicting.
         drop(backup);
         let bytes: u64 = manifest.files().map(|file| file.bytes).sum();
         if bytes > self.cache_bytes_max {

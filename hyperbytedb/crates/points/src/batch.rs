@@ -1,4 +1,4 @@
-//! The columnar form of a write, used from its first decoding on.
+//! The columnar in-memory form of a write.
 
 use std::fmt;
 
@@ -17,7 +17,7 @@ pub struct Table {
     pub series: Vec<TagSet>,
     /// For each row, its index in `series`.
     pub series_indexes: Vec<u32>,
-    /// Nanoseconds since 1970, each row's point in time.
+    /// The timestamp of each row, in nanoseconds since 1970.
     pub times: Vec<i64>,
     /// One column for each (name, type) that occurs.
     pub fields: Vec<FieldColumn>,
@@ -32,7 +32,7 @@ pub struct TagSet(pub Vec<(String, String)>);
 pub struct FieldColumn {
     pub name: String,
     pub values: Values,
-    /// Which rows have the field; `None` when all have. Absent rows hold an
+    /// Which rows have the field; `None` if all do. Absent rows hold an
     /// arbitrary (default) value in `values`.
     pub present: Option<Vec<bool>>,
 }
@@ -47,7 +47,7 @@ pub enum Values {
     String(Strings),
 }
 
-/// Strings end to end: row `i` is `data[offsets[i]..offsets[i + 1]]`, UTF-8.
+/// Concatenated strings: row `i` is `data[offsets[i]..offsets[i + 1]]`, UTF-8.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Strings {
     pub offsets: Vec<i32>,
@@ -166,7 +166,7 @@ impl Values {
         }
     }
 
-    /// Whether there is no row.
+    /// Whether there are no rows.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -198,7 +198,7 @@ impl Strings {
         self.offsets.len().saturating_sub(1)
     }
 
-    /// Whether there is no string.
+    /// Whether there are no strings.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -208,8 +208,7 @@ impl Strings {
         &self.data[self.offsets[row] as usize..self.offsets[row + 1] as usize]
     }
 
-    /// Appends a string. All strings together must stay below 2 GiB, the reach
-    /// of an offset.
+    /// Appends a string. The total size must stay below 2 GiB, because offsets are `i32`.
     pub fn push(&mut self, value: &[u8]) {
         self.data.extend_from_slice(value);
         self.end_row();

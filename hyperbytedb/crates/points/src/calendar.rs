@@ -1,4 +1,4 @@
-//! The Gregorian calendar, before and after 1970.
+//! Date arithmetic in the proleptic Gregorian calendar.
 
 use chrono::{DateTime, SecondsFormat};
 
@@ -41,7 +41,7 @@ pub fn date_from_days(days: i64) -> (i64, u64, u64) {
     (year, month.unsigned_abs(), day.unsigned_abs())
 }
 
-/// The number of months from January 1970 to the month of a number of days since 1970-01-01.
+/// Converts days since 1970-01-01 to months since January 1970.
 #[must_use]
 pub fn month_from_days(days: i64) -> i64 {
     let (year, month, _) = date_from_days(days);

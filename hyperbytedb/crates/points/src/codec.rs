@@ -18,7 +18,7 @@
 //!           varint(columns) column*
 //! tagset  = varint(tags) tag*
 //! tag     = 0                                 equal to the tag at the same index
-//!                                             of the tag set before
+//!                                             of the previous tag set
 //!         | 1 text(value)                     only its key is equal
 //!         | 2 text(key) text(value)
 //! indexes = 0                                 row number modulo number of series
@@ -41,8 +41,8 @@
 //!                                             the first), wrapping
 //! ```
 //!
-//! Every row costs at least a byte and every absent value a bit. Tags equal to those before (marks 0 and 1) may repeat
-//! at most [`REPEAT_LIMIT`] bytes for each byte of the encoding before the mark. So a decoder's memory is limited to a
+//! Every row costs at least a byte and every absent value a bit. Tags copied from the previous set (markers 0 and 1)
+//! may expand to at most [`REPEAT_LIMIT`] bytes per encoded byte before the marker. This limits a decoder's memory to a
 //! multiple of the encoding's length, even for hostile input.
 
 mod byte_reader;
@@ -91,7 +91,7 @@ pub enum CodecError {
     TooManyRepeatedTags,
 }
 
-/// Encodes numbers in the smallest of the forms that a batch has for integers.
+/// Encodes numbers with the most compact of the batch format's integer encodings.
 pub fn encode_numbers(numbers: &[u64]) -> Vec<u8> {
     let signed: Vec<i64> = numbers.iter().map(|number| number.cast_signed()).collect();
     let mut out = Vec::new();

@@ -7,14 +7,14 @@
 //! tag    = str                                   the same for all rows
 //!        | [str…]                                one per row; empty: the row lacks the tag
 //!        | {values: [str…], index: ints}         indexes into `values`
-//! column = [value|nil…]                          of one type; integers beside floats are floats
+//! column = [value|nil…]                          of one type; integers mixed with floats become floats
 //!        | {type: "f64"|"i64"|"u64"|"bool"|"str", data: bin | [value…], valid?: bin}
 //! ints   = [int…] | bin                          bin: 64 bits each, little-endian
 //! ```
 //!
 //! `data` as `bin` has eight bytes per value, or one for `bool`. Bit 0 of the first byte of `valid` tells whether row 0
 //! has a value. numpy's `tobytes` and JavaScript's typed arrays produce this format. Times are in the unit of the
-//! request. Without times, all rows have the same one.
+//! request. Without `timestamps`, all rows get the same time.
 //!
 //! Lengths are compared with the remaining bytes of the body before memory is allocated for them, so memory is limited
 //! to a multiple of the body's length, even for hostile input.
@@ -56,7 +56,7 @@ pub enum ColumnarError {
     /// There are more rows than a request may have.
     #[error("more than {0} points")]
     TooManyPoints(usize),
-    /// A description of the error, with its position.
+    /// The body is invalid; `path` locates the error.
     #[error("unable to parse columnar msgpack: {path}{message}")]
     Malformed { path: String, message: String },
 }
@@ -69,7 +69,7 @@ impl ColumnarError {
         }
     }
 
-    /// Adds the enclosing part to the position of the error.
+    /// Prepends the enclosing element to the error's path.
     fn with_context(self, outer: &str) -> Self {
         match self {
             ColumnarError::Malformed { path, message } => {

@@ -19,11 +19,11 @@ impl ValueDigest {
     }
 }
 
-/// Visits the digests of a table's values, each for some rows of one series (by its index in the table) and one field.
+/// Calls `visit` with the series index, the field and the digest of each run of rows that share a series.
 ///
-/// The hash of a value is the XXH3-128 of four little-endian numbers of 64 bits: the XXH3-64 of the series' key
-/// ([`encode_series_key`](crate::TagSet::encode_series_key)), the XXH3-64 of the field's name, a zero byte and its type,
-/// the time, and the value. The number for a string is its XXH3-64.
+/// The hash of a value is the XXH3-128 of four little-endian 64-bit numbers: the XXH3-64 of the series key
+/// ([`encode_series_key`](crate::TagSet::encode_series_key)); the XXH3-64 of the field name, a zero byte and the field
+/// type; the time; and the value. A string value is represented by its XXH3-64.
 pub fn visit_digests(table: &Table, visit: &mut dyn FnMut(usize, &FieldColumn, ValueDigest)) {
     let keys = table.series.iter();
     let keys = keys.map(|tags| XxHash3_64::oneshot(&tags.encode_series_key(&table.measurement)));

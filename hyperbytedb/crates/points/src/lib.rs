@@ -1,5 +1,5 @@
-//! Batches of points: the columnar form of a write, line protocol, the encoding for the write-ahead log, the names of
-//! series, and the calendar.
+//! Batches of points: the columnar form of a write, line protocol, the WAL encoding, series keys, and calendar
+//! arithmetic.
 //!
 //! This crate does no I/O and depends on no other crate of the workspace. No input may make it panic: sizes and counts
 //! are bounded, and the decoders are fuzzed. Line protocol is decoded once, straight into columns, and nothing

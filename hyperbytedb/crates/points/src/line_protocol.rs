@@ -32,8 +32,8 @@ pub use line::is_complete_line;
 pub use precision::{InvalidPrecision, Precision};
 pub use print::{FieldValue, PrintError, write_line};
 
-/// The longest series key (measurement and tags as written), and the longest
-/// series key and field key together with the four bytes between them.
+/// The maximum length of a series key (measurement and tags as written). It also limits the combined length of a
+/// series key, a four-byte separator and a field key.
 pub const MAX_KEY_LENGTH: usize = 65_535;
 
 /// The earliest time of a point, in nanoseconds since 1970.

@@ -1,4 +1,4 @@
-//! The names of series: the text that InfluxDB shows, and bytes for looking them up.
+//! Series keys: the text form that InfluxDB shows, and a binary form for lookups.
 
 use crate::batch::TagSet;
 
@@ -12,7 +12,7 @@ impl TagSet {
     }
 
     /// Encodes the tag set so that only equal sets have equal bytes: each key and each value in order, preceded by its
-    /// length as four bytes, the highest first.
+    /// length as a big-endian `u32`.
     pub fn encode_key(&self) -> Vec<u8> {
         let mut key = Vec::with_capacity(self.text_length() + 8 * self.0.len());
         self.push_key(&mut key);
@@ -55,7 +55,7 @@ impl TagSet {
     }
 }
 
-/// As [`TagSet::series_key`], for tags in order.
+/// As [`TagSet::series_key`], for a slice of sorted tags.
 pub fn series_key<T: AsRef<str>>(measurement: &str, tags: &[(T, T)]) -> String {
     let lengths = tags
         .iter()
@@ -72,7 +72,7 @@ pub fn series_key<T: AsRef<str>>(measurement: &str, tags: &[(T, T)]) -> String {
 }
 
 fn push_escaped(out: &mut String, text: &str, escaped: &[char]) {
-    // Nearly all texts contain none of these characters, which this finds without a branch per byte.
+    // Most strings contain none of these characters. This check avoids a branch per byte.
     let has_special =
         |seen_special: bool, byte: u8| seen_special | matches!(byte, b',' | b' ' | b'=');
     if !text.bytes().fold(false, has_special) {
@@ -90,7 +90,7 @@ fn push_escaped(out: &mut String, text: &str, escaped: &[char]) {
 }
 
 fn push_length_prefixed(out: &mut Vec<u8>, text: &str) {
-    // Only a body of 4 GiB could contain a text of that length.
+    // Only a body of 4 GiB could contain a string of that length.
     debug_assert!(u32::try_from(text.len()).is_ok());
     out.extend_from_slice(&(text.len() as u32).to_be_bytes());
     out.extend_from_slice(text.as_bytes());

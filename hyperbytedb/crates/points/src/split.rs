@@ -60,7 +60,7 @@ impl Table {
         ROW_BYTES + fields.sum::<usize>()
     }
 
-    /// Some of the rows, with only their series.
+    /// Copies a range of rows, keeping only the series that they use.
     #[must_use]
     pub fn slice(&self, rows: Range<usize>) -> Table {
         let mut new_indexes = vec![None; self.series.len()];

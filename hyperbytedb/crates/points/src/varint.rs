@@ -1,6 +1,6 @@
-//! Integers of variable length (LEB128), as the WAL and Parquet store them: seven bits a byte, the lowest first.
+//! Variable-length integers (LEB128), as used by the WAL and Parquet: seven bits per byte, least significant first.
 
-/// The length of the largest number. With fewer bytes left, [`take_varint`] can fail only because they are truncated.
+/// The maximum encoded length. On shorter input, [`take_varint`] can fail only because of truncation.
 pub const VARINT_BYTES_MAX: usize = 10;
 
 /// Appends a number.

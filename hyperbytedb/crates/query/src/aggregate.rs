@@ -36,8 +36,8 @@ pub enum ReduceFunction {
     Percentile(Percent),
     Distinct,
     CountDistinct,
-    /// The largest `n` values, or the smallest with `bottom`; with `by`, at most one for each combination of the
-    /// companion columns at these indices.
+    /// The largest `n` values, or the smallest with `bottom`. With `by_columns`, at most one for each combination of
+    /// the auxiliary columns at these indices.
     Top {
         n: usize,
         bottom: bool,
@@ -126,7 +126,7 @@ pub fn unsupported_type_error(function: &str, data_type: Option<DataType>) -> Qu
     ))
 }
 
-/// Rows that all have a value.
+/// The input rows of a reducer. No value is null.
 pub(crate) struct ReducerInput<'a> {
     pub times: &'a [i64],
     pub values: &'a Column,
@@ -182,22 +182,22 @@ pub(crate) struct GroupReducer {
     out: SeriesBuilder,
     /// Start and end of the current bucket.
     current: Option<(i64, i64)>,
-    /// Indices of the value and of the companions among a block's columns.
+    /// The indices of the value column and of the auxiliary columns in a block.
     value: usize,
     aux: Vec<usize>,
     end_state: EndOfOutput,
 }
 
-/// Determines when the output of a statement's only function ends before its rows do.
+/// Tracks whether the output of a single-function statement ends before its input does.
 ///
 /// `percentile()` may return no value for a bucket with rows. InfluxDB treats that as the end of the data, emits the
-/// rows it has, and then reads on once more.
+/// rows it has, and then tries to read once more.
 #[derive(Debug, Clone, Default)]
 pub(crate) enum EndOfOutput {
     /// Never: with several functions, the output continues as long as any of them has values.
     #[default]
     Never,
-    /// At a bucket without a value, unless the bucket before it had one.
+    /// Ends at a bucket without a value, unless the previous bucket had one.
     AfterRows { pending: bool },
     /// `fill()` is in effect, see [`FillState`].
     Filled(FillState),
@@ -207,16 +207,16 @@ pub(crate) enum EndOfOutput {
 
 /// Reproduces how InfluxDB fills empty buckets. InfluxDB creates the buckets of a group one by one and reads the next
 /// value for each. It treats an empty bucket, even one of a later group, as the end of the data. That has no effect
-/// while the group still has buckets to create. After the last one, InfluxDB emits the rows it has and reads on once
-/// more.
+/// while the group still has buckets to create. After the last one, InfluxDB emits the rows it has and tries to read
+/// once more.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct FillState {
     /// `fill(linear)` reads a second time, to find the value to interpolate to.
     linear: bool,
     started: bool,
-    /// Some rows were not emitted yet.
+    /// Some rows have not been emitted yet.
     has_pending_rows: bool,
-    /// The number of buckets of the group that were not created yet.
+    /// The number of buckets of the group that have not been created yet.
     remaining_buckets: u64,
     /// The second read is pending.
     second_read_pending: bool,
@@ -287,8 +287,8 @@ impl EndOfOutput {
         }
     }
 
-    /// Takes the bucket that `fill(linear)` leaves without a value although it lies between two values, as the number
-    /// of buckets of its group that follow it.
+    /// Takes the bucket that `fill(linear)` leaves empty although it is between two values. The bucket is identified by
+    /// the number of buckets that follow it in its group.
     fn take_lost_bucket(&mut self) -> Option<u64> {
         match self {
             EndOfOutput::Filled(state) => {
@@ -410,7 +410,7 @@ impl GroupReducer {
     }
 }
 
-/// The values of the companion columns at a row.
+/// The values of the auxiliary columns at a row.
 pub(crate) fn aux_values(rows: &ReducerInput<'_>, row: usize) -> Vec<Value> {
     rows.aux.iter().map(|column| column.value(row)).collect()
 }
@@ -420,7 +420,7 @@ mod tests {
     use super::*;
 
     /// Returns how many buckets with rows are read before the output ends. Each letter is a bucket: `v` has a value,
-    /// `-` has rows but no value, `_` has no rows. A blank separates groups.
+    /// `-` has rows but no value, `_` has no rows. A space separates groups.
     fn buckets_read(mut end_state: EndOfOutput, buckets: &str) -> usize {
         let mut count = 0;
         for group in buckets.split(' ') {

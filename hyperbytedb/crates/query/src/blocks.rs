@@ -238,7 +238,7 @@ impl<'a> BlockMerger<'a> {
     }
 }
 
-/// Joins all rows that the inputs at `input_indices` have of a group, sorted by time.
+/// Concatenates the rows of one group from the inputs at `input_indices` and sorts them by time.
 pub fn merge_group(
     inputs: &mut [PeekableBlocks<'_>],
     input_indices: &[usize],
@@ -327,7 +327,7 @@ pub fn reverse_groups<'a>(blocks: Blocks<'a>, budget: &MemoryBudget) -> Blocks<'
 pub struct GroupSeries {
     pub times: Vec<i64>,
     pub values: Column,
-    /// The companion columns of the selected rows.
+    /// The auxiliary columns of the selected rows.
     pub aux: Vec<Column>,
 }
 

@@ -1,13 +1,13 @@
-//! Lists of distinct items about fields. A wildcard can expand to thousands of fields, so finding an item must not take
-//! longer the more there are.
+//! Duplicate-free lists of items that are keyed by field name. A wildcard can expand to thousands of fields, so lookups
+//! must take constant time.
 
 use std::collections::HashMap;
 use std::ops::Deref;
 
-/// Shorter lists, as nearly all statements have, are searched faster than indexed.
+/// Below this length, which covers nearly all statements, a linear search is faster than an index.
 const MIN_INDEXED_LEN: usize = 16;
 
-/// An item that concerns a field or tag. Equal items have equal names, and few items share one.
+/// An item that is named after a field or tag. Equal items have equal names, and few items share one.
 pub trait Named {
     fn name(&self) -> &str;
 }
@@ -45,7 +45,7 @@ impl<T: Named + PartialEq> DistinctList<T> {
         self.find(item.name(), |other| other == item)
     }
 
-    /// Adds an item unless an equal one is there, and returns its index.
+    /// Adds an item unless an equal one exists, and returns its index.
     pub fn insert(&mut self, item: T) -> usize {
         if let Some(index) = self.position(&item) {
             return index;

@@ -64,7 +64,7 @@ pub struct ResultMessage {
     pub text: String,
 }
 
-/// The result format that a request asks for.
+/// The output options of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct EncodeOptions {
     pub epoch: Epoch,
@@ -87,12 +87,12 @@ pub trait Encode: Send {
         messages: &[ResultMessage],
         out: &mut Vec<u8>,
     );
-    /// Writes the current statement to a single document, regardless of [`EncodeOptions::chunk_rows`]. InfluxDB splits only
-    /// the rows of a `SELECT` and of statements that it answers by one.
+    /// Writes the current statement to a single document, regardless of [`EncodeOptions::chunk_rows`]. InfluxDB chunks
+    /// only the results of `SELECT` and of statements that it rewrites to a `SELECT`.
     fn disable_chunking(&mut self) {}
     /// Appends rows.
     fn write_chunk(&mut self, write_chunk: &SeriesChunk, out: &mut Vec<u8>);
-    /// Ends the result of the statement, with the text of its error if it failed.
+    /// Ends the result of the statement, with its error message if it failed.
     fn end_statement(&mut self, error: Option<&str>, out: &mut Vec<u8>);
     /// Ends the response after the last statement.
     fn finish(&mut self, out: &mut Vec<u8>);

@@ -5,7 +5,7 @@ use storage::StorageError;
 
 use crate::kind::statement_kind;
 
-/// The error of one statement. The client sees its text in the result.
+/// The error of one statement. The client sees its message in the result.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum QueryError {
     #[error("database name required")]
@@ -17,7 +17,7 @@ pub enum QueryError {
     /// The statement cannot be executed as written.
     #[error("{0}")]
     Invalid(String),
-    /// Points that a statement writes are rejected, and would be again on a retry. All other points are written.
+    /// Some points that the statement writes are rejected, and a retry would not help. All other points are written.
     #[error("{0}")]
     WriteRejected(String),
     #[error("query interrupted: it ran longer than the limit (server.query_timeout_secs)")]
@@ -36,13 +36,13 @@ pub enum QueryError {
     /// A retry may succeed.
     #[error("{0}")]
     Unavailable(String),
-    /// The engine or the storage failed; the text names the file or the cause.
+    /// The engine or the storage failed; the message names the file or the cause.
     #[error("{0}")]
     Internal(String),
 }
 
 impl QueryError {
-    /// The error of a function that received a statement of another executor, see [`crate::kind`].
+    /// The error for a statement that was routed to the wrong executor; see [`crate::kind`].
     #[must_use]
     pub fn wrong_executor(statement: &Statement) -> Self {
         let name = statement_kind(statement).name;

@@ -18,11 +18,11 @@ use crate::schema::SchemaView;
 use crate::select;
 use crate::show;
 
-/// Executes the read statements: `SELECT`, `EXPLAIN` and every `SHOW …` that the schema answers. The rows of a
+/// Executes the read statements: `SELECT`, `EXPLAIN` and every `SHOW …` that needs only the schema. The rows of a
 /// `SELECT … INTO` are returned like those of any other `SELECT`; the caller writes them.
 ///
 /// # Errors
-/// [`QueryError`], whose text is sent to the client. The chunks of the result may also return errors.
+/// [`QueryError`], whose message is sent to the client. The chunks of the result may also return errors.
 pub fn execute_statement<'a>(
     statement: &Statement,
     schema: &'a dyn SchemaView,

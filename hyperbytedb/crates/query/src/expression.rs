@@ -36,7 +36,7 @@ enum ExprNode {
     Math(MathFunction, Vec<ExprNode>),
     Binary {
         op: BinaryOp,
-        /// The left and the right side.
+        /// The left and right operands.
         sides: Box<(ExprNode, ExprNode)>,
     },
 }

@@ -1,8 +1,8 @@
 //! The table of statements: their names, their effects and their executors. The match is exhaustive, so a new statement
 //! does not compile without an entry.
 //!
-//! An entry must say correctly whether the statement changes anything, because a read-only request may be abandoned and
-//! run again.
+//! Each entry must state correctly whether the statement modifies anything, because a read-only request may be
+//! abandoned and run again.
 
 use influxql::ast::Statement;
 
@@ -22,11 +22,11 @@ pub enum StatementEffect {
 /// The part of the program that executes a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatementExecutor {
-    /// `execute`: every statement answered from points and the schema.
+    /// `execute`: statements that read points or the schema.
     Query,
     /// Schema changes and deletes.
     Change,
-    /// Lists of server state and of records outside the query schema.
+    /// Statements that list server state, or records outside the query schema.
     Server,
     /// `KILL QUERY`.
     Kill,

@@ -1,11 +1,11 @@
 //! InfluxQL execution: turns a statement into a stream of result rows.
 //!
-//! [`plan`] resolves a statement against the [`schema`], and a [`scan::ScanReader`] from [`read`] answers its scans. The
+//! [`plan`] resolves a statement against the [`schema`], and a [`scan::ScanReader`] from [`read`] runs its scans. The
 //! parts that only InfluxQL has (windows, fill, selectors, transformations, expressions, limits) run here over Arrow
 //! columns, one group at a time. [`encode`] turns the result into bytes. Authentication, concurrency limits and the
 //! delivery of the bytes are up to the caller.
 //!
-//! This crate knows nothing of HTTP or requests, and of the user only what `context::DatabaseAccess` tells it.
+//! This crate knows nothing about HTTP or requests. It sees the user only through `context::DatabaseAccess`.
 
 pub mod context;
 pub mod distinct;

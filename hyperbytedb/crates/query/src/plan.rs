@@ -82,7 +82,7 @@ pub fn plan(
     plan_within(select, schema, context, TimeBounds::ALL)
 }
 
-/// As [`plan`], for the part of the statement's time range that lies in `period`.
+/// As [`plan`], for the part of the statement's time range that falls within `period`.
 ///
 /// # Errors
 /// As [`plan`].
@@ -113,7 +113,7 @@ pub fn plan_within(
     Ok(select_plan)
 }
 
-/// The context of the resolution.
+/// The context for resolving a statement.
 struct Planner<'a> {
     schema: &'a dyn SchemaView,
     context: &'a QueryContext,
@@ -270,7 +270,7 @@ fn tag_name(expr: &Expr) -> Option<String> {
 }
 
 impl SelectPlan {
-    /// The same statement over other sources.
+    /// Returns a copy of the plan with different sources.
     #[must_use]
     pub fn with_sources(&self, sources: Vec<PlanSource>) -> Self {
         Self {
@@ -284,7 +284,7 @@ impl SelectPlan {
         }
     }
 
-    /// Leaves out the times outside of `period`.
+    /// Restricts the time range to `period`.
     pub fn narrow_time(&mut self, period: TimeBounds) {
         if period != TimeBounds::ALL {
             self.time.min = self.time.min.max(period.min);

@@ -1,4 +1,4 @@
-//! The readers answer a [`Scan`](crate::scan::Scan) from the storage engine's data. `choose` picks one of two
+//! The readers execute a [`Scan`](crate::scan::Scan) against the storage engine. `choose` picks one of two
 //! executors, `direct` or `clickhouse`. Both share the code that opens a scan (`open`), resolves its columns (`layout`,
 //! `field`) and describes it (`plan`).
 

@@ -1,6 +1,6 @@
 //! The interface below all InfluxQL operators: read, filter, group, aggregate.
 //!
-//! A [`Scan`] describes the data wanted from one measurement; a [`ScanReader`] answers it with Arrow batches. There may be
+//! A [`Scan`] describes the data to read from one measurement; a [`ScanReader`] returns it as Arrow batches. There are
 //! several readers (embedded ClickHouse for wide scans, a direct one for selective scans). All of them must give the
 //! same result, because they share all operators above this interface.
 
@@ -70,7 +70,7 @@ pub enum ScanOutput {
         tags: Vec<String>,
         /// The maximum number of rows of each group, counted in scan order.
         limit: Option<u64>,
-        /// Rows that the reader may leave out.
+        /// If set, the reader may omit rows that are not in the top or bottom N.
         top_n: Option<TopN>,
     },
     /// One row for each group, or with a window for each bucket in which any call has a value. `time` is the bucket's
@@ -100,8 +100,8 @@ impl ScanOutput {
     }
 }
 
-/// Keeps only the best points of each bucket: those with the greatest (or least) values of a numeric field. Ties are
-/// broken arbitrarily.
+/// Keeps only the points of each bucket with the largest (or smallest) values of a numeric field. Ties are broken
+/// arbitrarily.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TopN {
     /// The index among the fields.
@@ -208,11 +208,11 @@ impl fmt::Display for Percent {
 }
 
 /// Batches in order of the dimensions' values (bytewise), then of time (descending if `Scan::descending`). Points with
-/// equal times are ordered by [`ScanOutput::leading_text_columns`] (also descending, null first in ascending order), then by
-/// their series keys. Field columns are Float64, Int64, UInt64, Utf8 or Boolean.
+/// equal times are ordered by [`ScanOutput::leading_text_columns`] (also descending, null first in ascending order),
+/// then by their series keys. Field columns are Float64, Int64, UInt64, Utf8 or Boolean.
 pub type Batches = Box<dyn Iterator<Item = Result<RecordBatch, QueryError>> + Send>;
 
-/// Describes how a reader would answer a scan.
+/// Describes how a reader would execute a scan.
 #[derive(Debug, Clone, Default)]
 pub struct ScanPlan {
     /// `direct` or `clickhouse`.
@@ -235,7 +235,7 @@ pub struct ScanPlan {
     pub sql: Option<String>,
 }
 
-/// Answers scans. Call it only on threads that may block.
+/// Executes scans. Call it only on threads that may block.
 pub trait ScanReader: Send + Sync {
     /// Starts a scan.
     ///
@@ -243,7 +243,7 @@ pub trait ScanReader: Send + Sync {
     /// When the engine, a file or a limit of `context` stops it. The iterator may also return errors.
     fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<Batches, QueryError>;
 
-    /// Describes how a scan would be answered, without reading rows; `None` if the measurement does not exist.
+    /// Describes how a scan would be executed, without reading rows; `None` if the measurement does not exist.
     ///
     /// # Errors
     /// As [`ScanReader::scan`].

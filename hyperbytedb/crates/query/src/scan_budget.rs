@@ -22,7 +22,7 @@ pub struct ScanBudget {
     /// The start of the statement.
     start: Option<Instant>,
     reads_retained: bool,
-    /// The statistics of the request, if the client asked for them.
+    /// The statistics of the request, if the client requested them.
     stats: Option<Arc<ScanStats>>,
 }
 
@@ -49,7 +49,7 @@ impl ScanBudget {
         Self { stats, ..self }
     }
 
-    /// The statistics of the request, if the client asked for them.
+    /// The statistics of the request, if the client requested them.
     #[must_use]
     pub fn stats(&self) -> Option<&ScanStats> {
         self.stats.as_deref()
@@ -64,7 +64,7 @@ impl ScanBudget {
         }
     }
 
-    /// Returns true if the statement reads points that are retained for continuous queries.
+    /// Returns true if the statement also reads expired points that are retained for continuous queries.
     #[must_use]
     pub fn reads_retained(&self) -> bool {
         self.reads_retained

@@ -1,11 +1,11 @@
-//! Statistics of a request's scans, for clients that ask for them.
+//! Statistics of a request's scans, for clients that request them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Counters over all statements of a request.
 #[derive(Debug, Default)]
 pub struct ScanStats {
-    /// The number of scans that ClickHouse answered, and of all others.
+    /// The number of scans that each executor ran.
     clickhouse_scans: AtomicU64,
     direct_scans: AtomicU64,
     files: AtomicU64,

@@ -32,7 +32,7 @@ pub struct PolicyInfo {
 pub struct TableInfo {
     /// Sorted by name, with the type that InfluxDB resolves.
     pub fields: Vec<(String, FieldType)>,
-    /// The further types of fields whose type differs between shard groups.
+    /// The additional types of fields whose type differs between shard groups.
     pub other_types: Vec<(String, FieldType)>,
     /// Sorted.
     pub tag_keys: Vec<String>,

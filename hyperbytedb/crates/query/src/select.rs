@@ -104,8 +104,8 @@ pub fn run_outermost<'a>(
     })))
 }
 
-/// The time range of a `SELECT`. If it has no start and the number of buckets is limited, the start moves to where only
-/// the allowed number of buckets remains.
+/// The time range of a `SELECT`. If it has no start and there is a bucket limit, the start is chosen so that the
+/// range has at most that many buckets.
 fn bounded_start(select: &SelectPlan, context: &QueryContext) -> TimeBounds {
     let mut time = TimeBounds {
         min: select.time.min,
@@ -142,8 +142,8 @@ pub fn run<'a>(
     }
 }
 
-/// The select list, plus the columns that functions with companions add. `INTO` writes the companions as tags, so they
-/// come last.
+/// The select list, plus the extra columns of `top()` and `bottom()`. `INTO` writes these as tags, so in that case
+/// they come last.
 fn output_expressions(select: &SelectPlan) -> Vec<Expr> {
     let mut out = Vec::new();
     for item in &select.fields {
@@ -203,7 +203,7 @@ fn parse_placeholder(name: &str) -> Option<usize> {
     name.strip_prefix('\0')?.parse().ok()
 }
 
-/// A call is found by the field in its innermost first argument.
+/// A call is indexed by the field name in its innermost first argument.
 impl Named for Expr {
     fn name(&self) -> &str {
         let mut expr = self;
@@ -353,8 +353,8 @@ fn initial_end_state(calls: &[Expr], scope: &SelectScope) -> EndOfOutput {
     }
 }
 
-/// Adds the tags of `top(field, tag, n)`: the function needs them even if the result does not show them. As in InfluxDB,
-/// a tag that a subquery does not return still keeps its values apart, and is shown as null.
+/// Adds the tags of `top(field, tag, n)`: the function needs them even if the result does not show them. As in
+/// InfluxDB, a tag that a subquery does not return still separates the values, but is shown as null.
 fn add_top_tags(calls: &[Expr], aux: &mut DistinctList<ColumnRequest>) {
     for column in calls
         .iter()

@@ -1,4 +1,4 @@
-//! The `SHOW …` statements that the schema answers.
+//! The `SHOW …` statements that are executed against the schema.
 
 mod cardinality;
 mod casts;
@@ -47,7 +47,7 @@ fn shows_series(statement: &Statement) -> bool {
     )
 }
 
-/// Answers a `SHOW` of databases, policies, measurements, tags, fields, series or their cardinalities.
+/// Executes a `SHOW` of databases, policies, measurements, tags, fields, series or their cardinalities.
 ///
 /// # Errors
 /// [`QueryError`] with InfluxDB's message.
@@ -282,7 +282,7 @@ impl ShowContext<'_> {
     fn databases(&self) -> Vec<SeriesChunk> {
         let mut names = self.schema.databases();
         names.retain(|name| self.context.access.can_list(name));
-        // Without databases, the result consists of the heading alone.
+        // Without databases, the result consists of only the header.
         let columns = if names.is_empty() {
             Vec::new()
         } else {

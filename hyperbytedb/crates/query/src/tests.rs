@@ -24,7 +24,7 @@ use memory::MemoryDatabase;
 
 const SECOND: i64 = 1_000_000_000;
 
-/// May list every database.
+/// Grants access to every database.
 #[derive(Debug)]
 struct AllowAll;
 

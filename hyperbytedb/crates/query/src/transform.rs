@@ -39,8 +39,8 @@ pub enum Transform {
         unit: i64,
     },
     Average(AverageFunction),
-    /// Forecasts `horizon` values, with a season of `season` values. With `fit`, the fitted values of the known times
-    /// are returned too. `every` is the interval between values.
+    /// Forecasts `horizon` values, with a season of `season` values. With `fit`, the fitted values at the observed
+    /// times are returned too. `every` is the interval between values.
     HoltWinters {
         horizon: usize,
         season: usize,
@@ -56,7 +56,7 @@ impl Transform {
             Transform::Difference { .. } => "difference",
             Transform::MovingAverage(_) => "moving average",
             Transform::CumulativeSum => "cumulative sum",
-            // InfluxDB names `elapsed` in the errors of Holt-Winters too.
+            // InfluxDB also reports `elapsed` as the function name in Holt-Winters errors.
             Transform::Elapsed { .. } | Transform::HoltWinters { .. } => "elapsed",
             Transform::Integral { .. } => "integral",
             Transform::Average(average) => average.name(),
@@ -88,7 +88,7 @@ impl Transform {
     /// Transforms the values of one group and skips nulls.
     ///
     /// # Errors
-    /// When the statement must stop.
+    /// When the query is cancelled or exceeds a limit.
     pub fn apply(
         &self,
         series: &GroupSeries,
@@ -166,7 +166,7 @@ fn value_delta(values: &Column, before: usize, after: usize) -> f64 {
     }
 }
 
-/// Pairs of successive rows with different times. Of several rows at the same time, only the first counts.
+/// Pairs of successive rows with different times. Of several rows at the same time, only the first is used.
 fn successive_rows(series: &GroupSeries) -> impl Iterator<Item = (usize, usize)> + '_ {
     let mut before: Option<usize> = None;
     (0..series.times.len()).filter_map(move |row| {

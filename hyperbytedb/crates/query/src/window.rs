@@ -20,9 +20,9 @@ pub const MAX_TIME: i64 = i64::MAX - 1;
 /// Divides a time range into buckets.
 ///
 /// In a time zone, a bucket begins where local time is a multiple of `every` plus `offset`. If local time repeats, the
-/// first of the two times counts. If local time skips the multiple, the bucket begins when it would have begun without
-/// the clock change. A bucket that contains a clock change is therefore longer or shorter by it. InfluxDB has used this
-/// rule since 1.8.4 for changes smaller than `every`. Changes by a multiple of `every` do not move any bucket. Any
+/// first occurrence is used. If local time skips the multiple, the bucket begins when it would have begun without the
+/// clock change. A bucket that contains a clock change is therefore longer or shorter by that amount. InfluxDB has used
+/// this rule since 1.8.4 for changes smaller than `every`. Changes by a multiple of `every` do not move any bucket. Any
 /// other change by `every` or more ends a bucket and begins another.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TimeBuckets {
@@ -30,7 +30,7 @@ pub struct TimeBuckets {
     pub every: i64,
     /// In nanoseconds, smaller than `every`, may be negative.
     pub offset: i64,
-    /// The length in calendar months; 0 for buckets of the same length. `every` is the mean length then.
+    /// The length in calendar months, in which case `every` is the mean length; 0 for fixed-length buckets.
     pub months: u32,
     pub timezone: Option<Tz>,
     pub time: TimeBounds,
@@ -91,7 +91,7 @@ impl TimeBuckets {
         distance.saturating_add(every / 2) / every
     }
 
-    /// The start of the bucket that `count` others follow.
+    /// The start of the bucket that is `count` buckets before the last one.
     #[must_use]
     pub fn start_from_end(&self, count: u64) -> i64 {
         let bucket_count = i64::try_from(count).unwrap_or(i64::MAX);
@@ -141,11 +141,11 @@ impl TimeBuckets {
         (months.index(to) - months.index(from)) as f64 + fraction(to) - fraction(from)
     }
 
-    /// The time range with one more bucket before its first, for functions that need the previous bucket. A range
-    /// without a bound keeps none.
+    /// The time range extended by one bucket before the first, for functions that need the previous bucket. An
+    /// unbounded range is returned unchanged.
     ///
     /// InfluxDB moves the bound by `every`, so a range that begins inside a bucket gets the same part of the previous
-    /// one. A range that begins with a bucket gets exactly the previous one, also if a clock change altered its length.
+    /// one. A range aligned to a bucket gets exactly the previous one, even if a clock change altered its length.
     #[must_use]
     pub fn with_previous_bucket(&self) -> TimeBounds {
         let mut time = self.time;
@@ -289,7 +289,7 @@ impl TimeBuckets {
             ClockChangeEffect::Skipped(shift) => {
                 let previous_start = end.saturating_sub(self.every);
                 let shifted_start = previous_start.saturating_add(shift);
-                // The skipped local time would begin a bucket, and its replacement is still ahead.
+                // A bucket would have begun in the skipped local time, and its shifted start is still ahead.
                 if previous_start < change.time
                     && shifted_start >= change.time
                     && shifted_start > time
@@ -312,8 +312,8 @@ impl TimeBuckets {
         }
     }
 
-    /// Returns true if the times are the labels of buckets without a gap, as they usually are. This takes no division
-    /// for each time, and does not recognize buckets whose lengths may differ.
+    /// Returns true if the times are the labels of consecutive buckets, as they usually are. This fast path avoids a
+    /// division per timestamp, and returns false for buckets whose lengths may differ.
     #[must_use]
     pub fn are_consecutive(&self, times: &[i64]) -> bool {
         let step = if self.ascending {
@@ -339,8 +339,8 @@ impl TimeBuckets {
         }
     }
 
-    /// The same buckets for a reader, which does not support time zones. `None` for months, and if a clock change in
-    /// the range moves the buckets.
+    /// Converts the buckets to a fixed interval for a scan reader, which does not support time zones. Returns `None`
+    /// for months, and if a clock change in the range shifts the buckets.
     #[must_use]
     pub fn as_scan_window(&self) -> Option<Option<BucketInterval>> {
         if self.every == 0 {

@@ -25,7 +25,7 @@ pub struct ZoneOffsets {
 /// A change of a zone's UTC offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockChange {
-    /// The first time with the offset `after`, in nanoseconds since 1970.
+    /// The first time with `offset_after`, in nanoseconds since 1970.
     pub time: i64,
     /// In nanoseconds.
     pub offset_before: i64,

@@ -41,7 +41,7 @@ fn modules_depend_only_on_lower_levels() {
     assert!(violations.is_empty(), "{violations:#?}");
 }
 
-/// The executors do not know each other; only the chooser above them knows both.
+/// The executors do not depend on each other; only the module that chooses between them imports both.
 #[test]
 fn executors_do_not_import_each_other() {
     let read = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/read");

@@ -36,7 +36,7 @@ fn decode_table_name(id: Option<TableId>) -> Result<TableName, Status> {
 /// Lists the measurements.
 ///
 /// # Errors
-/// When memory cannot be flushed to files.
+/// When the memtables cannot be flushed.
 pub fn list_tables(engine: &Engine, request: TablesRequest) -> Result<TablesResponse, Status> {
     if request.flush && engine.unflushed_bytes() > 0 {
         engine.flush().map_err(|error| storage_status(&error))?;
@@ -177,7 +177,7 @@ pub async fn merge_rows(engine: &Engine, chunk: RowsChunk) -> Result<u64, Status
     Ok(rows as u64)
 }
 
-/// Marks gaps in the WALs of other nodes as filled, because the missing data has arrived in another way.
+/// Closes gaps in the WALs of other nodes, because anti-entropy has fetched the missing data.
 ///
 /// # Errors
 /// When this cannot be recorded.

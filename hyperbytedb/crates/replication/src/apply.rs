@@ -69,8 +69,8 @@ fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status
     })
 }
 
-/// Entries may be repeated, but not skipped: a database restored empty would otherwise lack the earlier changes for
-/// ever.
+/// Entries may be repeated but not skipped. Otherwise a database that was restored empty would permanently lack the
+/// earlier changes.
 fn check_no_gap(applied: u64, index: u64) -> Result<(), ClusterError> {
     if index <= applied.saturating_add(1) {
         Ok(())
@@ -127,7 +127,7 @@ fn decode_payload(engine: &Engine, payload: Option<Payload>) -> Result<DecodedPa
     })
 }
 
-/// An address is in at most one of the two lists, and a removed disk stays removed.
+/// Adds and removes members. An address is in at most one of the two lists, and a removed disk stays removed.
 fn update_member_list(list: &mut MemberList, set: SetMembers) {
     for added in set.add {
         for removed in &mut list.removed {
@@ -151,7 +151,7 @@ fn update_member_list(list: &mut MemberList, set: SetMembers) {
     list.removed.drain(..excess);
 }
 
-/// The name that a change frees. If it is created again soon after, the response waits for all nodes.
+/// The name that a change drops or renames away. Recreating it soon afterwards waits for all nodes.
 fn dropped_name(content: &RaftEntryContent) -> Option<String> {
     match content {
         RaftEntryContent::Change(
@@ -183,7 +183,7 @@ mod tests {
     use proto::v1::{CreateDatabase, ListedMember, RaftPosition};
     use storage::EngineConfig;
 
-    /// For instance, a change from a later version.
+    /// An unknown change may come from a later version, for example.
     #[tokio::test]
     async fn unknown_change_is_rejected_and_next_is_applied() {
         let directory = tempfile::tempdir().unwrap();

@@ -73,8 +73,7 @@ impl SchemaChanger {
         }
     }
 
-    /// Checks that this node has all points. While it still copies them from other nodes, queries would return wrong
-    /// results.
+    /// Checks that this node has finished its initial sync. Until then, queries would return incomplete results.
     ///
     /// # Errors
     /// When the node is syncing.
@@ -89,7 +88,7 @@ impl SchemaChanger {
         }
     }
 
-    /// Waits until this node has all changes that the cluster has made. Blocks like [`SchemaChanger::make`].
+    /// Waits until this node has applied all committed changes. Blocks like [`SchemaChanger::apply`].
     ///
     /// # Errors
     /// When the cluster does not respond.
@@ -100,7 +99,7 @@ impl SchemaChanger {
         }
     }
 
-    /// As [`SchemaChanger::catch_up`], but waits for an election as long as a change does.
+    /// Like [`SchemaChanger::catch_up`], but waits for a leader election for as long as a schema change would.
     ///
     /// # Errors
     /// When the cluster does not respond.
@@ -108,7 +107,7 @@ impl SchemaChanger {
         let deadline = Instant::now() + ELECTION_WAIT;
         loop {
             match self.catch_up() {
-                // Rounds have a minimum interval, so this does not spin.
+                // Read-index rounds have a minimum interval, so this does not spin.
                 Err(ReplicationError::Unavailable(_)) if Instant::now() < deadline => {}
                 outcome => return outcome,
             }
@@ -116,7 +115,7 @@ impl SchemaChanger {
     }
 
     /// Looks up the objects that a change refers to. If one is missing, another node may have just created it, so this
-    /// catches up with the cluster and retries. Blocks like [`SchemaChanger::make`].
+    /// catches up with the cluster and retries. Blocks like [`SchemaChanger::apply`].
     ///
     /// # Errors
     /// When `lookup` fails, or the cluster does not respond.
@@ -143,7 +142,7 @@ impl Cluster {
     /// Proposes a change to the cluster and waits until this node has applied it.
     ///
     /// # Errors
-    /// Like [`SchemaChanger::make`].
+    /// The same as for [`SchemaChanger::apply`].
     pub async fn propose(
         &self,
         change: &SchemaChange,
@@ -230,7 +229,7 @@ impl Cluster {
             SchemaChange::CreateDatabase { name, .. } | SchemaChange::CreatePolicy { name, .. } => {
                 self.was_dropped(name)
             }
-            // Copies may reach any node, and so may writes that a migrated subscription must get.
+            // Migrated data may be sent to any node, and so may writes that a migrated subscription must receive.
             SchemaChange::Migration(
                 MigrationStep::Apply { .. }
                 | MigrationStep::Link { .. }

@@ -111,7 +111,7 @@ pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, Replica
 fn encode_migration(step: &MigrationStep) -> Result<Kind, ReplicationError> {
     let json = serde_json::to_vec(step);
     let json = json.map_err(|error| {
-        ReplicationError::Rejected(format!("the change cannot be sent: {error}"))
+        ReplicationError::Rejected(format!("cannot serialize the migration step: {error}"))
     })?;
     Ok(Kind::Migration(json.into()))
 }
@@ -242,7 +242,7 @@ fn encode_predicate(series: &SeriesPredicate) -> Result<Vec<u8>, ReplicationErro
     match series {
         SeriesPredicate::All => Ok(Vec::new()),
         other => serde_json::to_vec(other).map_err(|error| {
-            ReplicationError::Rejected(format!("the condition cannot be sent: {error}"))
+            ReplicationError::Rejected(format!("cannot serialize the delete condition: {error}"))
         }),
     }
 }

@@ -1,5 +1,5 @@
-//! The state of the cluster as this node knows it: the local replicator, the progress of other nodes with this node's
-//! writes, and the leader that runs continuous queries.
+//! This node's view of the cluster: the local replicator, how far the other nodes have replicated this node's writes,
+//! and the leader that runs continuous queries.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -29,7 +29,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_DROPPED_NAMES: usize = 256;
 /// The time for which a name counts as recently dropped.
 const DROPPED_NAME_TTL: Duration = Duration::from_secs(60);
-/// The period after a start in which requests wait for the cluster time.
+/// The period after startup during which requests wait for the cluster time.
 const CLUSTER_TIME_WAIT: Duration = Duration::from_secs(5);
 
 /// The latest progress report of the replicator.
@@ -38,13 +38,13 @@ pub struct ReplicatorProgress {
     /// The number of nodes in the cluster, including this one; 0 before the first report.
     pub members: usize,
     pub peers: Vec<PeerProgress>,
-    /// The time until which this node is responsible for work that only one node does.
+    /// The end of this node's leader lease, during which it runs singleton tasks such as continuous queries.
     pub lease_until: Option<Instant>,
     /// The bytes consumed from the current Follow stream.
     pub consumed_bytes: u64,
     /// The percentage of the missing data that has been copied from other nodes.
     pub synced_percent: u32,
-    /// The replicator has reported the cluster time.
+    /// True once the replicator has reported the cluster time.
     pub has_cluster_time: bool,
     /// The reason why other nodes no longer accept data from this one; empty if they do.
     pub expulsion_reason: String,
@@ -65,7 +65,7 @@ pub struct Cluster {
     started: Instant,
 }
 
-/// The address of the node's other process.
+/// The address of this node's replicator process.
 #[derive(Debug, Clone)]
 enum ReplicatorAddress {
     Unix(PathBuf),
@@ -145,7 +145,7 @@ impl Cluster {
         ClusterError::from(status).into()
     }
 
-    /// The replicator's status of itself and the other nodes, at most a second old.
+    /// The status of the replicator and of the other nodes, at most a second old.
     ///
     /// # Errors
     /// When the replicator does not respond.
@@ -166,7 +166,7 @@ impl Cluster {
         Ok(status)
     }
 
-    /// Returns true if this node does the work that only one node does, such as continuous queries.
+    /// Returns true if this node holds the leader lease and runs singleton tasks, such as continuous queries.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         let until = self.progress.borrow().lease_until;
@@ -183,7 +183,7 @@ impl Cluster {
         }
     }
 
-    /// Shortly after a start, waits until the replicator has reported the cluster time. This must happen before any
+    /// Shortly after startup, waits until the replicator has reported the cluster time. This must happen before any
     /// change gets a version: a version from a clock that is ahead would win over all later changes.
     pub async fn wait_for_cluster_time(&self) {
         if self.progress.borrow().has_cluster_time || self.started.elapsed() >= CLUSTER_TIME_WAIT {

@@ -12,7 +12,7 @@ pub enum ReplicationError {
     /// The schema rejects the change, or this node cannot apply it.
     #[error("{0}")]
     Storage(#[from] StorageError),
-    /// With the message of the node that rejected it.
+    /// Carries the message of the node that rejected the request.
     #[error("{0}")]
     Rejected(String),
     #[error(

@@ -10,7 +10,7 @@ use storage::{ContinuousQuery, LastRun, Result};
 
 use super::cluster::Cluster;
 
-/// Stands for the last run of a query that has only failed so far. Older nodes treat it as a run long ago.
+/// The placeholder last-run time of a query that has never succeeded. Older nodes treat it as a run long ago.
 const NEVER: i64 = i64::MIN;
 
 /// The latest outcome of each query that has failed on any node, by database and name. A later success stays in the

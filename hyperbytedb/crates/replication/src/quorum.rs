@@ -42,8 +42,8 @@ fn required_acks(
     }
 }
 
-/// Returns true if a node has stored the entry at a position. Reaching the position is not enough: the entry may lie in
-/// a gap, or was dropped because its database does not exist there.
+/// Returns true if a node has stored the entry at a position. Reaching the position is not enough: the entry may fall
+/// in a gap, or may have been dropped because its database does not exist on that node.
 fn has_stored(peer: &PeerProgress, position: u64) -> bool {
     peer.position >= position && peer.gap_end < position && peer.dropped_through < position
 }
@@ -53,7 +53,7 @@ fn stored_count(progress: &ReplicatorProgress, position: u64) -> usize {
     1 + peers.filter(|peer| has_stored(peer, position)).count()
 }
 
-/// The number of nodes that have stored the entry or still may.
+/// The number of nodes that have stored the entry or can still do so.
 fn possible_count(progress: &ReplicatorProgress, position: u64, members: usize) -> usize {
     let has_missed =
         |peer: &&PeerProgress| peer.position >= position && !has_stored(peer, position);

@@ -12,13 +12,13 @@ use super::error::ReplicationError;
 
 /// The minimum interval between rounds.
 const MIN_ROUND_INTERVAL: Duration = Duration::from_millis(50);
-/// The time limit of a round to a majority.
+/// The timeout of a read-index round, which must reach a majority.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time limit for this node to apply the committed changes.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long requests wait for the first catch-up after a start. A node that is cut off must still accept writes.
+/// How long requests wait for the first catch-up after startup. A partitioned node must still accept writes.
 const FIRST_CATCH_UP_WAIT: Duration = Duration::from_secs(5);
-/// The pause between attempts of the first catch-up.
+/// The delay between attempts of the first catch-up.
 const FIRST_CATCH_UP_RETRY: Duration = Duration::from_millis(100);
 
 /// Batches concurrent reads into shared rounds.
@@ -26,9 +26,9 @@ const FIRST_CATCH_UP_RETRY: Duration = Duration::from_millis(100);
 pub struct ReadIndexRounds {
     rounds_started: AtomicU64,
     last_round: tokio::sync::Mutex<Option<ReadIndexRound>>,
-    /// Set by the first catch-up after the start.
+    /// Set by the first catch-up after startup.
     has_caught_up: SetOnce<()>,
-    /// Until when requests wait for that, counted from the first one that had to.
+    /// The deadline for requests that wait for the first catch-up. It is set by the first request that waits.
     wait_deadline: OnceLock<Instant>,
 }
 
@@ -60,15 +60,15 @@ impl Cluster {
         }
     }
 
-    /// Tries to catch up until this has succeeded once since the start.
+    /// Retries until the first catch-up after startup has succeeded.
     pub(super) async fn catch_up_after_start(&self) {
         while !self.read_index.has_caught_up.initialized() && self.catch_up().await.is_err() {
             tokio::time::sleep(FIRST_CATCH_UP_RETRY).await;
         }
     }
 
-    /// Waits a while until this node knows the changes that were acknowledged while it was down. It would otherwise
-    /// store points under a name that a rename has given to another measurement.
+    /// Waits, with a timeout, until this node has applied the changes that were acknowledged while it was down. It
+    /// could otherwise store points under a name that a rename has given to another measurement.
     pub async fn wait_for_first_catch_up(&self) {
         let rounds = &self.read_index;
         if rounds.has_caught_up.initialized() {
@@ -79,7 +79,7 @@ impl Cluster {
             .get_or_init(|| Instant::now() + FIRST_CATCH_UP_WAIT);
         if Instant::now() < deadline {
             let caught_up = tokio::time::timeout_at(deadline.into(), rounds.has_caught_up.wait());
-            // After the timeout, the node goes by the schema that it has.
+            // After the timeout, the node uses its local schema.
             let _timed_out = Box::pin(caught_up).await;
         }
     }

@@ -45,7 +45,7 @@ impl ReplicationServer {
     /// Binds the unix socket, or a TCP address if the processes share no directory.
     ///
     /// # Errors
-    /// When another process listens there, or the system refuses.
+    /// When another process is listening there, or the address cannot be bound.
     pub async fn bind(cluster: Arc<Cluster>) -> Result<Self, ReplicationServerError> {
         let address = cluster.config.database_grpc_addr.clone();
         let listener = if address.is_empty() {
@@ -64,7 +64,7 @@ impl ReplicationServer {
     /// Serves calls until the future is dropped.
     pub async fn run(self) {
         let secret = match &self.listener {
-            // The mode of the socket decides who may open it.
+            // The socket's file permissions control access.
             ReplicatorListener::Unix(..) => String::new(),
             ReplicatorListener::Tcp(_) => self.cluster.config.secret.clone(),
         };

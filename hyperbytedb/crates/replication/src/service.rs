@@ -42,9 +42,9 @@ impl DatabaseService {
     fn state_response(&self) -> Result<StateResponse, Status> {
         let engine = &self.cluster.engine;
         let applied = engine.applied();
-        // All later versions will be above the one requested here, so the clock must be known to be right.
+        // All later versions will exceed the one taken here, so the clock must be synchronized first.
         let has_cluster_time = self.cluster.progress.borrow().has_cluster_time;
-        // Read before the position, so that writes in the meantime are above both.
+        // Read this before the WAL position, so that concurrent writes are above both values.
         let written = has_cluster_time.then(|| engine.write_position());
         let wal_state = engine.replication_position();
         let (visible, version) = written.unwrap_or((wal_state.positions.visible, Version::ZERO));

@@ -53,7 +53,7 @@ pub async fn from_chunks(mut chunks: Streaming<SnapshotChunk>) -> Result<SchemaS
             || bytes > MAX_SNAPSHOT_BYTES
         {
             return Err(Status::invalid_argument(
-                "the snapshot is longer than its header says",
+                "the snapshot is larger than the size in its header",
             ));
         }
         data.extend_from_slice(&chunk.data);

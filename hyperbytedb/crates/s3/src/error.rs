@@ -36,10 +36,10 @@ pub enum BucketError {
 }
 
 impl BucketError {
-    /// Returns true if a retry is useless until somebody changes something.
+    /// Returns true if a retry cannot succeed until the configuration or the permissions change.
     #[must_use]
     pub fn is_permanent(&self) -> bool {
-        // The clock may be corrected a moment after the start.
+        // The clock may be corrected shortly after startup.
         matches!(self, Self::Rejected { code, advice, .. }
             if !advice.is_empty() && code != CLOCK_SKEW_CODE)
     }

@@ -1,4 +1,4 @@
-//! A bucket of an S3-compatible service, with the few calls that files need.
+//! A client for an S3-compatible bucket, with the few operations needed to store files.
 //!
 //! This is the only crate that uses the client library. Optional checksums are not sent by default, since many services
 //! other than AWS refuse them; readers verify the contents with their own checksums.
@@ -41,7 +41,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone, Default)]
 pub struct BucketSettings {
     pub bucket: String,
-    /// Precedes all keys.
+    /// The prefix of all keys.
     pub prefix: String,
     /// If empty, the region of the environment or of a profile, otherwise `us-east-1`.
     pub region: String,
@@ -53,14 +53,14 @@ pub struct BucketSettings {
     pub send_checksums: bool,
     /// The encryption of stored objects: `AES256` or `aws:kms`. If empty, the bucket's default.
     pub encryption: String,
-    /// The key for `aws:kms`. If empty, the account's own.
+    /// The key for `aws:kms`. If empty, the account's default key.
     pub kms_key_id: String,
-    /// If this and the next one are empty, the credentials come from the environment, a profile or the machine's role.
+    /// If this and the secret key are empty, credentials come from the environment, a profile or the instance role.
     pub access_key_id: String,
     pub secret_access_key: String,
-    /// A PEM file with the authority that signed the endpoint's certificate, in addition to the system's authorities.
+    /// A PEM file with the CA certificate of the endpoint, trusted in addition to the system's CAs.
     pub ca_path: Option<PathBuf>,
-    /// For one attempt of a request.
+    /// The timeout of a single request attempt.
     pub timeout: Duration,
 }
 
@@ -157,7 +157,7 @@ impl Bucket {
         format!("{}{full_key}", self.prefix)
     }
 
-    /// The name of a key in messages.
+    /// The `s3://` URL of a key, for use in messages.
     #[must_use]
     pub fn location(&self, key: &str) -> String {
         format!("s3://{}/{}", self.bucket, self.full_key(key))
@@ -290,7 +290,7 @@ impl Bucket {
         })
     }
 
-    /// Removes an object. It is no error if the object does not exist.
+    /// Removes an object. It is not an error if the object does not exist.
     ///
     /// # Errors
     /// When the service refuses the request or cannot be reached.
@@ -328,7 +328,7 @@ async fn region(settings: &BucketSettings) -> Region {
     }
 }
 
-/// Repeats a request if the response is interrupted. The library itself only retries until a response begins.
+/// Retries a request if the response is interrupted. The library itself only retries until a response begins.
 async fn retry_if_interrupted<T, F>(request: impl Fn() -> F) -> Result<T>
 where
     F: Future<Output = Result<T>>,

@@ -10,11 +10,11 @@ use aws_sdk_s3::types::{CompletedMultipartUpload, CompletedPart};
 use crate::error::{file_error, request_error};
 use crate::{Bucket, BucketFuture, Result};
 
-/// The length of each part of a large file but the last: some services require equal parts.
+/// The size of every part of a large file except the last; some services require equal parts.
 const PART_BYTES: u64 = 8 << 20;
 /// Files up to this size are sent as a whole.
 const MAX_SINGLE_PUT_BYTES: u64 = 2 * PART_BYTES;
-/// The minimum speed of each of several transfers; a slower connection counts as broken.
+/// The minimum throughput of each concurrent transfer; a slower connection is treated as broken.
 const MIN_BYTES_PER_SECOND: u64 = 16 << 10;
 
 /// A large file whose upload has begun.
@@ -56,8 +56,8 @@ impl Bucket {
         aws_sdk_s3::Config::builder().timeout_config(timeouts.build())
     }
 
-    /// Writes a file of this length as an object. A key always stands for the same content, so parts from an earlier
-    /// attempt belong to this file.
+    /// Uploads a file of `bytes` bytes as an object. A key always refers to the same content, so parts from an earlier
+    /// attempt can be reused.
     ///
     /// # Errors
     /// When the file cannot be read, or the service refuses the request or cannot be reached.
@@ -78,7 +78,7 @@ impl Bucket {
     }
 
     async fn put_multipart(&self, key: &str, path: &Path, bytes: u64) -> Result<()> {
-        // A service that does not list uploads always starts again.
+        // If the service cannot list uploads, the upload always restarts from the beginning.
         let previous = self.find_upload(key).await;
         let can_resume = previous.is_ok();
         let mut upload = match previous.ok().flatten() {
@@ -204,12 +204,12 @@ impl Bucket {
     async fn abort_upload(&self, key: &str, id: &str) {
         let request = self.client.abort_multipart_upload().bucket(&self.bucket);
         let result = request.key(self.full_key(key)).upload_id(id).send().await;
-        // The next call finds uploads that remain.
+        // If this fails, a later call finds the upload again.
         drop(result);
     }
 
     /// Aborts incomplete uploads that are no longer wanted: they cannot be read, but are billed. If the service does
-    /// not list uploads, they stay until the bucket's own rules remove them.
+    /// not list uploads, they stay until the bucket's lifecycle rules remove them.
     pub fn abort_stale_uploads<'a>(
         &'a self,
         prefix: &'a str,

@@ -92,8 +92,8 @@ impl FirstStart {
         Ok(first_start)
     }
 
-    /// Runs the statements, once in the life of a server. In a cluster every node runs them in the background; objects
-    /// that exist already count as created. Until then only an existing admin can create another one.
+    /// Runs the statements, only on a server's first start. In a cluster, every node runs them in the background, and
+    /// objects that already exist count as created. Until they finish, only an existing admin can create another admin.
     ///
     /// # Errors
     /// When the engine cannot record that the first start is complete.

@@ -1,4 +1,4 @@
-//! The cardinality of a database. All of it comes from the index of tags, so no points are read.
+//! The cardinality of a database. It is computed from the tag index, so no points are read.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
@@ -14,7 +14,7 @@ pub struct Cardinality {
     series: usize,
     /// The limits at which new series are rejected; `null` without a limit.
     limits: CardinalityLimits,
-    /// The largest first.
+    /// Sorted by series count, largest first.
     measurements: Vec<MeasurementCardinality>,
     tags: Vec<TagCardinality>,
     top_values: Vec<TagValueCardinality>,
@@ -124,7 +124,7 @@ fn tags(tables: &[&Arc<Table>]) -> Vec<TagCardinality> {
     tags
 }
 
-/// The values that most series have.
+/// The tag values that occur in the most series.
 fn top_values(tables: &[&Arc<Table>], top: usize) -> Vec<TagValueCardinality> {
     let mut series: HashMap<(String, String), u64> = HashMap::new();
     for table in tables {

@@ -1,8 +1,8 @@
 //! The node's side of a migration from InfluxDB: the service behind `/api/v1/migration/`.
 //!
-//! `hyperbytedb migrate` reads the old server and describes its schema. The node turns the difference to its own schema
-//! into changes (`databases` and `users`, both pure) and makes them on behalf of the migration. The record that tells
-//! what clients have done meanwhile belongs to the storage engine (`storage::migration`).
+//! `hyperbytedb migrate` reads the old server and describes its schema. The node turns the differences from its own
+//! schema into changes (in `databases` and `users`, which do no I/O) and applies them on behalf of the migration. The
+//! storage engine records what clients have changed in the meantime (`storage::migration`).
 
 mod databases;
 mod source;
@@ -16,20 +16,20 @@ use replication::{ReplicationError, SchemaChanger};
 use storage::migration::{MigrationStep, RunRecord, SourceLink, VerifyScope};
 use storage::{Engine, MigrationError, Schema, SchemaChange, StorageError, Version};
 
-/// The maximum number of times that the schema is planned, for the next stage or because a client has changed it.
+/// The maximum number of planning rounds. A new round starts for each stage, and whenever a client changes the schema.
 const PLANS_MAX: usize = 200;
 
-/// Changes that bring the schema closer to the source's, and messages for the user.
+/// Changes that move the schema towards the source's, and messages for the user.
 #[derive(Debug, Default, PartialEq)]
 struct SchemaPlan {
     changes: Vec<SchemaChange>,
-    /// Differences that are meant to stay.
+    /// Differences that are intentionally left in place.
     notes: Vec<String>,
     /// Parts of the source that cannot be migrated.
     problems: Vec<String>,
 }
 
-/// Carries out the requests of `hyperbytedb migrate` and `hyperbytedb shadow`. All methods block.
+/// Handles the requests of `hyperbytedb migrate` and `hyperbytedb shadow`. All methods block.
 #[derive(Clone)]
 pub struct MigrationService {
     engine: Arc<Engine>,
@@ -42,10 +42,10 @@ impl MigrationService {
         Self { engine, changes }
     }
 
-    /// Describes the databases and the migration, for a source of the given time.
+    /// Describes the databases and the migration, for a source captured at `as_of_ns`.
     ///
     /// # Errors
-    /// When the cluster does not answer.
+    /// When the cluster does not respond.
     pub fn status(&self, as_of_ns: Option<i64>) -> Result<Status, ReplicationError> {
         self.changes.catch_up_for_change()?;
         let as_of_ns = self.source_time(as_of_ns);
@@ -54,7 +54,7 @@ impl MigrationService {
             .with_schema(|schema| status::describe(schema, as_of_ns)))
     }
 
-    /// Opens a migration unless one is open, and makes the schema follow the source's.
+    /// Opens a migration unless one is open, and syncs the schema with the source's.
     ///
     /// # Errors
     /// When the source would undo earlier work, or a change is refused.
@@ -188,7 +188,7 @@ impl MigrationService {
         Ok(blockers)
     }
 
-    /// Removes what only the migration needed, and closes it.
+    /// Removes the objects that only the migration needed, and closes the migration.
     ///
     /// # Errors
     /// When no migration is open, or the cluster cannot agree on a change.
@@ -216,14 +216,14 @@ impl MigrationService {
         self.changes.apply(&SchemaChange::Migration(apply_step))
     }
 
-    /// The time of a source, which cannot be in the future; `None` stands for now.
+    /// The time at which the source was captured, capped at the current time. `None` means now.
     fn source_time(&self, as_of_ns: Option<i64>) -> i64 {
-        // Copies get their versions from this clock, which may be ahead of the wall clock.
+        // Copied points get their versions from this clock, which may be ahead of the wall clock.
         let now_ns = self.engine.next_version().time_ns();
         as_of_ns.map_or(now_ns, |as_of_ns| as_of_ns.min(now_ns))
     }
 
-    /// Carries out plans until one has no changes, and returns that one.
+    /// Computes and applies plans until one has no changes, and returns that plan.
     fn converge(
         &self,
         plan: impl Fn(&Schema, databases::HasClientPoints<'_>) -> Result<SchemaPlan, StorageError>,

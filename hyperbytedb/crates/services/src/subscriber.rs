@@ -2,8 +2,8 @@
 //! and secondary servers depend on it.
 //!
 //! Each subscribed retention policy has one backlog. Each destination of a subscription with mode `ALL` has its own
-//! cursor into it; the destinations of a subscription with mode `MATCH_ALL_REGEX` share one. A backlog is bounded and never slows
-//! down a write: points that do not fit or wait for too long are counted as lost.
+//! cursor into it; the destinations of a subscription with mode `ANY` share one. A backlog is bounded and never slows
+//! down a write: points that do not fit or wait too long are counted as lost.
 
 mod backlog;
 mod destination;
@@ -36,7 +36,7 @@ pub struct Subscriber(Arc<SubscriberState>);
 struct SubscriberState {
     engine: Arc<Engine>,
     statistics: Arc<Statistics>,
-    /// Each with the number of subscriptions that read it.
+    /// Each backlog with the number of subscriptions that read it.
     backlogs: RwLock<HashMap<SubscriptionTarget, (Arc<Backlog>, usize)>>,
     /// `None` if subscriptions are off.
     tasks: Mutex<Option<worker::DeliveryTasks>>,
@@ -53,7 +53,7 @@ impl Subscriber {
         }))
     }
 
-    /// The subscribed database and policy that a write targets, if there are any. `delivered_by` is the
+    /// The subscribed database and policy that a write targets, if it has subscriptions. `delivered_by` is the
     /// [`PASSED_HEADER`] header of the write, which prevents this server from delivering it twice.
     #[must_use]
     pub fn subscribed_target(
@@ -103,7 +103,7 @@ impl Subscriber {
         for table in &batch.tables {
             for row in 0..table.times.len() {
                 let length = lines.len();
-                // These names did not arrive as line protocol, which cannot express them.
+                // Skip rows that arrived in another format and have names that line protocol cannot express.
                 match table.write_row(row, &mut lines) {
                     Ok(()) => {
                         lines.push(b'\n');

@@ -25,7 +25,7 @@ fn main() {
     divan::main();
 }
 
-/// An engine in a directory of its own. Only data files wait for the disk.
+/// An engine in a temporary directory. Only data files are fsynced.
 struct BenchEngine {
     engine: Engine,
     runtime: Runtime,
@@ -61,7 +61,7 @@ impl BenchEngine {
         }
     }
 
-    /// Points of all hosts at the next times.
+    /// Builds a batch with the next `points` timestamps for every host.
     fn batch(&self, points: usize) -> Batch {
         let start = self
             .next_time

@@ -6,7 +6,7 @@
 //! Replicas flush and compact independently, so their files differ even when their data is the same, and file checksums
 //! cannot be compared. Instead, each visible value is hashed with its series, field, timestamp and version. A digest is
 //! the count and the sum of these hashes. Addition ignores order and grouping, so a digest does not depend on how
-//! values are split into files, and the digest of a long time range (a `DigestCell`) is the sum of the digests of its hours.
+//! values are split into files, and the digest of a long time range (a `DigestCell`) is the sum of its hourly digests.
 //!
 //! Digests cover only files. Points in memory are usually still being replicated and would show up as false
 //! differences, so their hours are reported as busy, and routine comparisons skip them.
@@ -54,13 +54,13 @@ fn hours_to_time_range(hours: (i64, i64)) -> (i64, i64) {
     (hours.0.saturating_mul(HOUR_NS), end.saturating_sub(1))
 }
 
-/// The files of a measurement at one moment.
+/// A snapshot of a table's files and tombstones.
 pub(crate) struct TableSnapshot<'a> {
     state: &'a EngineState,
     table: &'a Table,
     files: Vec<Arc<FileHandle>>,
     columns: Vec<ColumnDef>,
-    /// For exports. Nodes compare and exchange values as they were written.
+    /// Used only by exports; nodes compare and exchange values as they were written.
     retyped: MultiTypeFields,
     tombstones: Vec<Arc<DatabaseTombstone>>,
 }
@@ -87,7 +87,7 @@ impl<'a> TableSnapshot<'a> {
         }
     }
 
-    /// Walks over the rows of `files` in a range of time (nanoseconds, both ends included).
+    /// Merges the rows of `files` in a time range (nanoseconds, both ends included).
     fn walk<'w>(
         &'w self,
         files: &'w [Arc<FileHandle>],
@@ -107,13 +107,13 @@ impl<'a> TableSnapshot<'a> {
         })
     }
 
-    /// Fails when one of the files is damaged: otherwise a wrong value would spread to other nodes.
+    /// Fails when one of the files is corrupt: otherwise a wrong value would spread to other nodes.
     fn verify(&self, files: &[Arc<FileHandle>]) -> Result<()> {
         let mut files = files.iter();
         files.try_for_each(|file| quarantine::verify(self.state, file))
     }
 
-    /// The files that may have rows in a range of time.
+    /// The files that may have rows in a time range.
     fn files_within(&self, time: (i64, i64)) -> Vec<Arc<FileHandle>> {
         let overlaps = |file: &&Arc<FileHandle>| file.min_time <= time.1 && file.max_time >= time.0;
         self.files.iter().filter(overlaps).cloned().collect()

@@ -1,4 +1,4 @@
-//! Backups: all data that an engine holds at one moment, as files and a manifest, and the engine restored from them.
+//! Backups: a snapshot of an engine's data, as files and a manifest, and restoring an engine from one.
 
 mod files;
 mod recover;
@@ -35,7 +35,7 @@ pub(crate) const MANIFEST_FORMAT_MIGRATION: u32 = 3;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     pub format: u32,
-    /// The catalog that numbered the files; 0 if unknown.
+    /// The id of the catalog that assigned the file ids; 0 if unknown.
     #[serde(default)]
     pub db_id: u64,
     /// Set if the backup holds this database alone.
@@ -47,7 +47,7 @@ pub struct Manifest {
     pub version: Version,
     pub databases: Vec<Database>,
     pub users: Vec<User>,
-    /// With the stored names of their databases.
+    /// Each tombstone with the stored name of its database.
     pub tombstones: Vec<(String, Tombstone)>,
     #[serde(default)]
     pub last_runs: Vec<LastRun>,
@@ -75,7 +75,7 @@ impl Manifest {
     /// Fails when a later version wrote the manifest, or a path leads out of the data directory.
     ///
     /// # Errors
-    /// Names both formats, or the path.
+    /// The error names the actual and the supported format, or the path.
     pub fn validate(&self) -> Result<()> {
         let is_inside = |file: &&FileEntry| {
             let mut parts = Path::new(&file.path).components();
@@ -128,7 +128,7 @@ impl Backup {
 }
 
 impl Engine {
-    /// Backs up everything, or only what belongs to `database`; without `database`, users are included. The backup
+    /// Backs up everything, or only `database`; only a full backup includes users. The backup
     /// contains every write that was acknowledged before the call.
     ///
     /// # Errors
@@ -138,7 +138,7 @@ impl Engine {
         self.backup_without_flush(database)
     }
 
-    /// As [`Engine::backup`], but without flushing: points in memory are left out.
+    /// Like [`Engine::backup`], but without flushing: points in memory are left out.
     ///
     /// # Errors
     /// When there is no such database.

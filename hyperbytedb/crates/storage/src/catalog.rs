@@ -64,19 +64,19 @@ const RENAME: u8 = b'r';
 const MIGRATION: u8 = b'o';
 const VERIFIED: u8 = b'e';
 
-/// The format of the records. Version 1 kept tombstones below tables, and did not record its format.
+/// The base format of the records. Version 1 kept tombstones below tables, and did not record its format.
 const FORMAT_VERSION: u64 = 2;
-/// Version 2 with deletes of fields. A catalog gets it with its first one: an earlier version would not start with
-/// such a delete, and should say why.
+/// Version 2 plus field deletes. Set by the first such delete, so that an older release, which cannot read it, fails
+/// with a clear error.
 const FORMAT_WITH_FIELDS: u64 = 3;
-/// Version 3 with altered databases (see [`Database::is_altered`]), which an earlier version would misread. A catalog
-/// gets it with its first one.
+/// Version 3 plus altered databases (see [`Database::is_altered`]), which an older release would misread. Set when the
+/// first database is altered.
 const FORMAT_ALTERED: u64 = 4;
-/// Version 4 with a record for each rename of a measurement. Version 4 kept them all in the database's record, which
-/// every rename wrote again. A catalog gets this version with its first one.
+/// Version 4 plus a separate record for each measurement rename. Version 4 kept them all in the database's record,
+/// which every rename rewrote. Set by the first rename.
 const FORMAT_RENAME_RECORDS: u64 = 5;
-/// Version 5 with a migration, whose versions, tombstones and WAL entries an earlier version would misread. A catalog
-/// gets it when its first one is opened.
+/// Version 5 plus migrations, whose versions, tombstones and WAL entries an older release would misread. Set when the
+/// first migration is opened.
 const FORMAT_MIGRATION: u64 = 6;
 pub(crate) const FORMAT_LATEST: u64 = FORMAT_MIGRATION;
 
@@ -85,13 +85,13 @@ pub(crate) const FORMAT_LATEST: u64 = FORMAT_MIGRATION;
 pub struct FlushPosition {
     /// WAL entries up to this one are in files.
     pub flushed: u64,
-    /// No version that was issued or observed was higher when this was written.
+    /// The highest version issued or observed when this record was written.
     pub version: Version,
     /// The next file gets a higher number.
     pub file_id: u64,
 }
 
-/// The identity of this node's data towards other nodes.
+/// Identifies this node's data to other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct CatalogIdentity {
     /// The id of this catalog.
@@ -159,19 +159,19 @@ fn decode<T: DeserializeOwned>(description: &str, value: &[u8]) -> Result<T> {
 /// Receives the contents of the catalog at startup.
 pub trait CatalogVisitor {
     /// # Errors
-    /// An error stops the reading.
+    /// An error aborts the scan.
     fn table(&mut self, table: TableName, record: TableRecord) -> Result<()>;
     /// # Errors
-    /// An error stops the reading.
+    /// An error aborts the scan.
     fn series(&mut self, table: TableName, key: &[u8]) -> Result<()>;
     /// # Errors
-    /// An error stops the reading.
+    /// An error aborts the scan.
     fn file(&mut self, table: TableName, file: FileEntry) -> Result<()>;
     /// # Errors
-    /// An error stops the reading.
+    /// An error aborts the scan.
     fn tombstone(&mut self, database: &str, tombstone: Tombstone) -> Result<()>;
     /// # Errors
-    /// An error stops the reading.
+    /// An error aborts the scan.
     fn garbage(&mut self, file: FileEntry) -> Result<()>;
 }
 
@@ -190,8 +190,8 @@ impl Catalog {
     /// Opens the catalog that belongs to a WAL. The WAL records each transaction of the catalog.
     ///
     /// # Errors
-    /// When the directory cannot be used, or the catalog lacks transactions that the WAL knows of. Nothing on disk is
-    /// changed then.
+    /// When the directory cannot be used, or the catalog lacks transactions that the WAL has recorded. In that case
+    /// nothing on disk is changed.
     pub fn open_with_wal(
         path: &Path,
         wal: &Arc<Wal>,
@@ -245,7 +245,7 @@ impl Catalog {
         }
     }
 
-    /// Applies changes ahead of a commit, all or none. They become durable with the next commit at the latest.
+    /// Applies changes atomically, without an fsync. They become durable with the next commit at the latest.
     ///
     /// # Errors
     /// When they cannot be written.
@@ -253,7 +253,7 @@ impl Catalog {
         self.kv.write(changes.batch, false)
     }
 
-    /// Applies changes durably, all or none.
+    /// Applies changes atomically and durably.
     ///
     /// # Errors
     /// When they cannot be written.
@@ -405,7 +405,7 @@ impl Catalog {
         Ok(runs)
     }
 
-    /// Visits all records below databases: first tables, then series, files, tombstones and garbage.
+    /// Visits all records that belong to databases: first tables, then series, files, tombstones and garbage.
     ///
     /// # Errors
     /// When a record cannot be read, or when the visitor fails.

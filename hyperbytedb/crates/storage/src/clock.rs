@@ -88,7 +88,7 @@ impl MonotonicClock for SystemClock {
 pub struct SystemClock;
 
 impl WallClock for SystemClock {
-    // The only place that reads the system clock: all other code asks a clock of the environment.
+    // The only place that reads the system clock: all other code uses an injected clock.
     #[expect(clippy::disallowed_methods)]
     fn now_ns(&self) -> i64 {
         match SystemTime::now().duration_since(UNIX_EPOCH) {
@@ -98,7 +98,7 @@ impl WallClock for SystemClock {
     }
 }
 
-/// Issues versions that are unique, rising, and higher than all observed ones.
+/// Issues versions that are unique, increasing, and higher than all observed ones.
 pub struct HybridClock {
     /// Milliseconds and counter of the last version, without the node.
     last: AtomicU64,
@@ -122,7 +122,7 @@ fn millis(ns: i64) -> u64 {
 }
 
 impl HybridClock {
-    /// Creates the clock of the node `node`, of which the low 10 bits count.
+    /// Creates a node's clock. Only the low 10 bits of `node` are used.
     #[must_use]
     pub fn new(node: u64, wall: Arc<dyn WallClock>, monotonic: Arc<dyn MonotonicClock>) -> Self {
         Self {
@@ -149,8 +149,7 @@ impl HybridClock {
         self.cluster_offset_ns.store(ahead_ns, Ordering::Relaxed);
     }
 
-    /// As [`HybridClock::set_cluster_time`], before cluster time is known: starts with the time of the wall
-    /// clock.
+    /// Initialises cluster time from the wall clock, until [`HybridClock::set_cluster_time`] supplies the real one.
     pub fn join_cluster(&self, max_skew_ms: u64) {
         self.set_cluster_time(self.wall.now_ns(), max_skew_ms);
     }
@@ -200,13 +199,13 @@ impl HybridClock {
         ahead_ns.saturating_abs() > self.max_skew_ns.load(Ordering::Relaxed)
     }
 
-    /// Makes all later versions higher than `seen`.
+    /// Makes all later versions higher than `version`.
     pub fn observe(&self, seen: Version) {
         self.last.fetch_max(seen.0 >> NODE_BITS, Ordering::AcqRel);
     }
 
-    /// Moves the clock past `seen`, a version from another node, but no further than the bound of cluster time: one
-    /// wrong clock must not advance all others. Returns false if `seen` exceeds the bound.
+    /// Moves the clock past `version`, a version from another node, but no further than the bound of cluster time: one
+    /// wrong clock must not advance all others. Returns false if `version` exceeds the bound.
     pub fn observe_within_bound(&self, seen: Version) -> bool {
         let now_ns = self.cluster_now_ns().unwrap_or_else(|| self.wall.now_ns());
         let latest_ms = millis(now_ns.saturating_add(self.max_skew_ns.load(Ordering::Relaxed)));
@@ -218,7 +217,7 @@ impl HybridClock {
         false
     }
 
-    /// As [`HybridClock::now_ns`], in milliseconds.
+    /// Like [`HybridClock::now_ns`], in milliseconds.
     #[must_use]
     pub fn now_ms(&self) -> u64 {
         millis(self.now_ns())
@@ -241,7 +240,7 @@ impl HybridClock {
 mod tests {
     use super::*;
 
-    /// Both clocks: the wall clock in nanoseconds since 1970, and the nanoseconds that have passed.
+    /// A wall clock and a monotonic clock that the test controls.
     struct ManualClock {
         wall_ns: AtomicI64,
         elapsed_ms: AtomicU64,
@@ -343,7 +342,7 @@ mod tests {
             assert_eq!(clock.excess_skew_ms(), Some(jump_ms));
             time_source.advance_ms(60_000);
             assert_eq!(clock.next().millis(), 10_061_000, "{jump_ms}");
-            // Once it is set right, the wall clock counts again.
+            // Once corrected, the wall clock is used again.
             time_source.set_ms(10_061_500);
             assert_eq!(clock.next().millis(), 10_061_500);
             assert_eq!(clock.excess_skew_ms(), None);

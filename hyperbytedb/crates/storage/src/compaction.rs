@@ -31,6 +31,6 @@ pub(crate) struct CompactionLimits {
     pub partition_ns: i64,
     /// The length of the widest slot that compaction makes of narrower ones, in nanoseconds.
     pub max_span_ns: i64,
-    /// Compacts everything within its slot at once, without waiting for any condition, and widens no slot.
+    /// Compacts every slot immediately, ignoring all waiting conditions, but does not widen slots.
     pub is_forced: bool,
 }

@@ -7,7 +7,7 @@ use points::calendar::DAY_NS;
 
 use crate::clock::Version;
 
-/// The split of data into files, and the contents of files.
+/// How data is partitioned into files, and what the files store.
 #[derive(Debug, Clone, Copy)]
 pub struct FileLayout {
     /// The length of one partition in nanoseconds.
@@ -33,19 +33,19 @@ impl Default for FileLayout {
     }
 }
 
-/// The moment at which an accepted write is durable.
+/// When an accepted write becomes durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyncPolicy {
     /// Before it is acknowledged; waiting writes share one fsync.
     Always,
-    /// With an fsync at this interval: a power loss may take the writes since the last one. A crash of the process
+    /// With an fsync at this interval: a power loss may lose the writes since the last one. A crash of the process
     /// alone loses nothing.
     Interval(Duration),
-    /// Whenever the operating system writes it: a power loss may take minutes of writes.
+    /// Whenever the operating system writes it: a power loss may lose minutes of writes.
     Off,
 }
 
-/// The WAL entries that a node of a cluster keeps for the other nodes.
+/// Limits on the WAL entries that a node retains for its peers, and on clock skew.
 #[derive(Debug, Clone, Copy)]
 pub struct ReplicationConfig {
     /// The maximum size on disk of WAL entries that other nodes have not acknowledged, in bytes. Beyond it the oldest
@@ -168,7 +168,7 @@ pub struct EngineConfig {
     pub tag_values_max: usize,
     /// The maximum length of a string field in bytes; 0 = no limit.
     pub string_bytes_max: usize,
-    /// Store integers of clients as floats where a field has floats, instead of rejecting the points.
+    /// Store integers written to a float field as floats, instead of rejecting the points.
     pub widen_integers: bool,
     /// Bytes that must be free on the disks of the WAL and of the data files; with less, writes are rejected. 0 = no
     /// limit.

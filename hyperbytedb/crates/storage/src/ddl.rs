@@ -1,5 +1,5 @@
-//! Schema changes and deletes. Each takes effect under the lock of the WAL positions, so that every write is completely
-//! before or completely after it. No file is read or removed under that lock.
+//! Schema changes and deletes. Each takes effect under the `positions` lock, so that every write is ordered entirely
+//! before or after it. No file is read or removed under that lock.
 
 pub(crate) mod apply;
 pub(crate) mod backfill;
@@ -29,7 +29,7 @@ use crate::error::Result;
 use crate::state::EngineState;
 use crate::table::Table;
 
-/// The origin of a change: this node alone, or the cluster.
+/// The context in which a change is applied, on a single node or from the Raft log.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct ChangeContext<'a> {
     /// The version of the change; if absent, the node's next one.
@@ -43,7 +43,7 @@ pub(crate) struct ChangeContext<'a> {
 }
 
 impl ChangeContext<'_> {
-    /// Commits the changes together with the record of the entry. Runs under the lock of the positions, so no write
+    /// Commits the changes together with the applied Raft entry. Runs under the `positions` lock, so no write
     /// gets the new schema index before the schema is in place.
     pub fn commit(&self, state: &EngineState, mut changes: CatalogTransaction) -> Result<()> {
         for pin in self.pins {
@@ -109,7 +109,7 @@ fn mark_files_as_garbage(changes: &mut CatalogTransaction, tables: &[Arc<Table>]
     }
 }
 
-/// Forgets the points of tables that are no longer in the schema and the catalog.
+/// Discards the points of tables that are no longer in the schema and the catalog.
 fn discard_tables(state: &EngineState, tables: &[Arc<Table>]) {
     for table in tables {
         let mut inner = table.write();

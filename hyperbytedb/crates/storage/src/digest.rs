@@ -1,4 +1,4 @@
-//! Digests of values, by which nodes compare their data.
+//! Digests of values, which nodes use to compare their data.
 
 pub mod cache;
 
@@ -24,7 +24,7 @@ pub fn hour_range(file: &FileEntry) -> (i64, i64) {
     )
 }
 
-/// Identifies a series across nodes, where its number has no meaning.
+/// Identifies a series across nodes, since series ids are local to a node.
 pub fn series_hash(key: &[u8]) -> u64 {
     XxHash3_64::oneshot(key)
 }
@@ -36,8 +36,8 @@ pub fn field_hash(column: &ColumnDef) -> u64 {
     XxHash3_64::oneshot(&name)
 }
 
-/// Calls `visit` with the digests of rows, each for one series and hour. `series` and `fields` are the hashes by
-/// series and column number.
+/// Calls `visit` with a digest for each column, series and hour of `rows`. `series` and `fields` hold the hashes by
+/// series id and column id.
 pub fn visit_hourly_digests(
     rows: &Rows,
     series: &[u64],
@@ -88,7 +88,7 @@ fn hash(parts: [u64; 5]) -> u128 {
     XxHash3_128::oneshot(&bytes)
 }
 
-/// The values of a column as 64 bits each; a text is hashed.
+/// The values of a column as 64 bits each; strings are hashed.
 fn value_bits(column: &Column) -> Vec<u64> {
     let values = &column.values;
     match values.data_type() {

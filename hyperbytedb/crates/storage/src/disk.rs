@@ -92,7 +92,7 @@ impl DiskMonitor {
         })
     }
 
-    /// Like [`Self::full`], but ignores the cached measurement.
+    /// Like [`Self::full_disk`], but ignores the cached measurement.
     pub fn check_now(&self) -> Option<DiskFull> {
         self.first_disk_below(self.free_bytes_min)
     }

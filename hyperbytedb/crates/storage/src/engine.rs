@@ -108,10 +108,10 @@ impl Engine {
         Self::open_with(config, Environment::default())
     }
 
-    /// As [`Engine::open`], in the given environment.
+    /// Like [`Engine::open`], in the given environment.
     ///
     /// # Errors
-    /// As [`Engine::open`].
+    /// See [`Engine::open`].
     pub fn open_with(config: EngineConfig, environment: Environment) -> Result<Self> {
         let (merges, merge_queue) = bounded(MERGE_QUEUE_CAPACITY);
         let (commits, commit_queue) = bounded(COMMIT_QUEUE_CAPACITY);
@@ -158,8 +158,8 @@ impl Engine {
         Ok(())
     }
 
-    /// A consistent view of a measurement in a range of time (both ends included), or `None` if the measurement does
-    /// not exist. Times beyond the retention policy are cut off.
+    /// A consistent view of a measurement in an inclusive time range, or `None` if the measurement does not exist.
+    /// Expired points are excluded.
     ///
     /// # Errors
     /// When the policy does not exist.
@@ -177,10 +177,10 @@ impl Engine {
         policy.retained_since(now_ns, self.state.config.layout.partition_ns)
     }
 
-    /// As [`Engine::read_view`], but includes expired points that are still on disk.
+    /// Like [`Engine::read_view`], but includes expired points that are still on disk.
     ///
     /// # Errors
-    /// As [`Engine::read_view`].
+    /// See [`Engine::read_view`].
     pub fn read_view_with_expired(
         &self,
         name: &TableName,
@@ -224,7 +224,7 @@ impl Engine {
     /// # Errors
     /// When a file or the catalog cannot be written; nothing is lost then.
     pub fn flush(&self) -> Result<()> {
-        // A shutdown flushes, and the next start could not tell a jump since the last check from downtime.
+        // Shutdown flushes, so check the clock now: the next start cannot distinguish a clock jump from downtime.
         self.state.check_clock();
         flush_all(&self.state)
     }
@@ -233,30 +233,28 @@ impl Engine {
     /// of as few as the maximum size allows. Writes continue meanwhile.
     ///
     /// # Errors
-    /// When a file is corrupt, or one or the catalog cannot be written; nothing is lost
-    /// then.
+    /// When a file is corrupt, or a file or the catalog cannot be written. No data is lost.
     pub fn compact(&self, database: Option<&str>) -> Result<()> {
         self.compact_tables(|table| database.is_none_or(|name| name == table.name().database))
     }
 
-    /// As [`Engine::compact`], for the measurements that `is_selected` selects.
+    /// Like [`Engine::compact`], for the measurements that `is_selected` selects.
     ///
     /// # Errors
-    /// As [`Engine::compact`].
+    /// See [`Engine::compact`].
     pub fn compact_tables(&self, is_selected: impl Fn(&Table) -> bool) -> Result<()> {
         // Removals free space, so they come before compactions, which need some.
         expire(&self.state, RemovalScope::Deleted).1?;
         compact_fully(&self.state, is_selected)
     }
 
-    /// Runs the compactions that are due, as the engine does by itself while compaction is enabled. Returns false if
-    /// none is due.
+    /// Runs the compactions that are due, as the background workers do. Returns false if none is due.
     pub fn run_due_compactions(&self) -> bool {
         run_due_compactions(&self.state)
     }
 
-    /// Removes files whose points are all expired or deleted, as the engine does by itself, and forgets series that
-    /// have no other points.
+    /// Removes files whose points are all expired or deleted, and series that have no other points. The engine also
+    /// does this in the background.
     ///
     /// # Errors
     /// When a file is corrupt or the catalog cannot be written.
@@ -271,13 +269,13 @@ impl Engine {
         self.state.retention.is_suspended()
     }
 
-    /// Accepts the current time of the wall clock as right.
+    /// Accepts the current time of the wall clock as correct.
     pub fn confirm_clock(&self) {
         self.state.confirm_clock();
         self.state.retention.signal.notify();
     }
 
-    /// Waits until the series index reflects all deletes that were made before the call, at most for `DELETE_CLEANUP_TIMEOUT`.
+    /// Waits up to `DELETE_CLEANUP_TIMEOUT` until the series index reflects all earlier deletes.
     pub fn await_deletes(&self) {
         self.state.deletes.wait(DELETE_CLEANUP_TIMEOUT);
     }
@@ -288,7 +286,7 @@ impl Engine {
         *self.state.positions.lock()
     }
 
-    /// Bytes of points that are in no file yet.
+    /// The size of unflushed points in bytes.
     #[must_use]
     pub fn unflushed_bytes(&self) -> usize {
         self.state
@@ -349,7 +347,7 @@ fn build_state(
     let catalog = Catalog::open_with_wal(&config.meta_dir, &wal, faults.clone())?;
     let wal_position = catalog.position()?.flushed.max(wal.last().unwrap_or(0));
     catalog.upgrade(wal_position)?;
-    // A node that ran alone for a while gets older points from the others once it is back in its cluster.
+    // A cluster member that runs standalone for a while receives older points when it rejoins.
     config.layout.keep_versions |= catalog.applied()?.0.cluster_id.is_some();
     let clock = HybridClock::new(
         config.node_id,

@@ -1,4 +1,4 @@
-//! The errors of the storage engine. Every message names the affected thing.
+//! The errors of the storage engine. Every message names the affected object.
 
 use std::path::{Path, PathBuf};
 
@@ -45,7 +45,7 @@ pub enum StorageError {
     #[error("database {0:?} was renamed or dropped during the request: try again")]
     DatabaseReplaced(String),
     #[error(
-        "database {database:?} has {limit} old names whose writes are forwarded: free some with DROP DATABASE"
+        "database {database:?} already has {limit} old names whose writes are forwarded: remove some with DROP DATABASE"
     )]
     TooManyOldNames { database: String, limit: usize },
     #[error("a continuous query that uses this name was changed concurrently: try again")]
@@ -54,7 +54,7 @@ pub enum StorageError {
         "database {database:?} has reached the limit of {limit} measurement renames: use SELECT INTO instead"
     )]
     TooManyRenames { database: String, limit: usize },
-    /// The memory for unflushed points is full and the flush has not caught up. Clients know this text and retry.
+    /// The memory for unflushed points is full and the flush has not caught up. Clients match this text and retry.
     #[error(
         "engine: cache-max-memory-size exceeded: ({bytes}/{limit}); the flush to files is behind, try again"
     )]
@@ -91,11 +91,11 @@ pub enum StorageError {
     },
     #[error(
         "the catalog has format {format}, but this version only supports formats up to {supported}: it was written \
-         by a newer version of HyperbyteDB, start that one"
+         by a newer version of HyperbyteDB, use that version instead"
     )]
     NewerFormat { format: u64, supported: u64 },
     #[error(
-        "the catalog has format {format}: start this version of HyperbyteDB with it once to upgrade it"
+        "the catalog has format {format}: start the server once with this version of HyperbyteDB to upgrade it"
     )]
     OlderFormat { format: u64 },
     #[error(
@@ -160,7 +160,7 @@ pub enum MigrationError {
     #[error("a client has dropped {0} here, so the migration no longer copies into it")]
     DroppedByClient(String),
     #[error(
-        "another `hyperbytedb migrate run` has started copying database {0:?}: let that one finish"
+        "another `hyperbytedb migrate run` has started copying database {0:?}: wait for it to finish"
     )]
     SupersededRun(String),
     #[error("a client changed the schema concurrently: try again")]
@@ -174,7 +174,7 @@ pub enum MigrationError {
 pub type Result<T> = std::result::Result<T, StorageError>;
 
 impl StorageError {
-    /// A short name for an error in a request; `None` if the error is due to the state of the node.
+    /// The error code for an invalid request; `None` if the error is due to the state of the node.
     #[must_use]
     pub fn code(&self) -> Option<&'static str> {
         match self {

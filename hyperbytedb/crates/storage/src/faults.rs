@@ -1,4 +1,4 @@
-//! Hooks that show tests when something is written or becomes durable.
+//! Fault injection hooks, which let tests observe or fail every write and sync.
 //!
 //! The engine consults the injector before every durable effect and reports every sync to it, so that tests can
 //! simulate a crash at each of these points.
@@ -6,30 +6,30 @@
 use std::io;
 use std::path::Path;
 
-/// Is called before each durable effect: a write to RocksDB, or a file that is written, renamed or removed. Production
-/// allows every effect; a test may stop the engine at the N-th.
+/// A hook that runs before each durable effect: a RocksDB write, or the write, rename or removal of a file.
+/// Production allows every effect; a test may stop the engine at the N-th.
 pub trait FaultInjector: Send + Sync {
     /// # Errors
-    /// To prevent the effect, as a crash before it would.
+    /// An error prevents the effect, which simulates a crash just before it.
     fn before(&self, effect: &'static str) -> io::Result<()>;
 
-    /// Is called after each sync with the data that now survives a power loss.
+    /// Called after each sync with the data that now survives a power loss.
     fn synced(&self, _target: SyncTarget<'_>) {}
 
-    /// Returns true if the engine is to break a rule. Tests use it to prove that they would notice.
+    /// Returns true if the engine should violate an invariant on purpose. Tests use it to prove that they detect bugs.
     fn violates(&self, _rule: Invariant) -> bool {
         false
     }
 }
 
-/// The rules that keep compacted files equal to the points that were written.
+/// The invariants that keep compaction from changing the visible points.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Invariant {
-    /// No other file lies between the files that are compacted.
+    /// No other file is ordered between the input files of a compaction.
     NoInterleavedFile,
     /// Compaction removes only points that were deleted before it began, not later.
     PurgeOnlyEarlierDeletes,
-    /// A tombstone is kept as long as the WAL may bring back points that it hides.
+    /// A tombstone is kept as long as WAL replay could restore points that it hides.
     TombstonesOutliveWal,
     /// Files replaced by compaction stay on disk as long as they have readers.
     ReadersKeepFiles,
@@ -38,7 +38,7 @@ pub enum Invariant {
 }
 
 impl Invariant {
-    /// Returns true if a test asks to break the rule. Without the feature `injected-bugs` this is a constant, so the
+    /// Returns true if a test enables the violation. Without the feature `injected-bugs` this is a constant, so the
     /// compiler removes the faulty branches.
     #[inline(always)]
     pub(crate) fn is_broken_by(self, faults: &dyn FaultInjector) -> bool {

@@ -43,7 +43,7 @@ pub(crate) fn flush_all(state: &EngineState) -> Result<()> {
         .has_failed
         .store(result.is_err(), Ordering::Relaxed);
     if result.is_err() {
-        // The remaining points get an age again, so that the flush is retried.
+        // Restart the age timer of the unflushed points, so that the flush is retried.
         let now = state.monotonic.now();
         state.flush.oldest_unflushed.lock().get_or_insert(now);
     }

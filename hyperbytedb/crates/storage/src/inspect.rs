@@ -1,7 +1,7 @@
-//! Inspects the data on disk, of a running engine or of a copy. Changes nothing.
+//! Read-only inspection of the data on disk, either of a running engine or of a copy.
 //!
-//! `catalog`, `wal`, `file` and `orphans` describe their parts, `verify` checks all files against their checksums, and
-//! `usage` sums up the space that databases take, also in a running engine.
+//! `catalog`, `wal`, `file` and `orphans` each produce a report, `verify` checks all files against their checksums, and
+//! `usage` computes the disk usage of databases, which a running engine also reports.
 
 mod catalog;
 mod file;
@@ -32,7 +32,7 @@ use crate::config::EngineConfig;
 use crate::error::Result;
 use crate::files::LocalStore;
 
-/// The directories of an engine, for reading.
+/// Read-only access to the directories of an engine.
 pub struct Inspector {
     meta_dir: PathBuf,
     wal_dir: PathBuf,
@@ -62,7 +62,7 @@ impl Inspector {
         Ok(inspector)
     }
 
-    /// The catalog as it is now.
+    /// Opens a current, read-only view of the catalog.
     fn open_catalog(&self) -> Result<Catalog> {
         Catalog::open_read_only(&self.meta_dir, &self.new_scratch_dir())
     }
@@ -73,7 +73,7 @@ impl Inspector {
     }
 }
 
-/// The records below databases.
+/// The catalog's records of tables, tombstones and garbage files.
 #[derive(Default)]
 struct CatalogRecords {
     tables: BTreeMap<TableName, TableContents>,
@@ -97,7 +97,7 @@ impl CatalogRecords {
         Ok(records)
     }
 
-    /// The paths of all files that the catalog knows.
+    /// The paths of all files in the catalog.
     fn paths(&self) -> impl Iterator<Item = &str> {
         let files = self.tables.values().flat_map(|table| &table.files);
         files.map(|file| file.path.as_str())

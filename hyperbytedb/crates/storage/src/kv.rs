@@ -30,8 +30,8 @@ pub struct Kv {
 /// The purpose of a database, which decides its tuning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KvPurpose {
-    /// Appended to in key order, in one column family after the other. Each family is dropped as a whole and hardly
-    /// ever read.
+    /// Keys are appended in order, to one column family after another. A family is rarely read, and is dropped as a
+    /// whole.
     Wal,
     /// Small records that are all read at startup.
     Metadata,
@@ -104,13 +104,13 @@ fn corruption_error(purpose: KvPurpose, path: &Path, message: String) -> Storage
     }
 }
 
-/// The file without which no database exists yet: RocksDB writes it last when it creates one.
+/// The file that marks a complete database: RocksDB writes it last when it creates one.
 const CURRENT: &str = "CURRENT";
 
 /// Returns true if there is a database in a directory.
 ///
 /// # Errors
-/// When the database has lost the file that names all others: RocksDB would create a new one and remove the rest.
+/// When the database has data but no `CURRENT` file: RocksDB would create a new database and remove the old files.
 fn exists(path: &Path, purpose: KvPurpose) -> Result<bool> {
     if path.join(CURRENT).exists() {
         return Ok(true);
@@ -289,7 +289,7 @@ impl Kv {
             .map_err(|error| StorageError::io("cannot write to", &self.path, error))
     }
 
-    /// Removes a column family with all its files. It is no error if the family does not exist.
+    /// Removes a column family with all its files. It is not an error if the family does not exist.
     ///
     /// # Errors
     /// When RocksDB cannot write.

@@ -1,5 +1,4 @@
-//! Keeps a node from starting in directories that a command writes to, and a command from writing to directories of a
-//! running node.
+//! A directory lock that keeps a node and an offline command from writing to the same directories.
 
 use std::fs::File;
 use std::path::Path;

@@ -3,8 +3,8 @@
 //! Linux preempts a busy thread only at a clock tick, every 3 to 4 ms, and a query that takes a third of a millisecond
 //! would have to wait for that. Threads with long work yield more often.
 //!
-//! A thread that yields gives up the rest of its time slice, also to background work of a lower priority. Background
-//! work therefore takes pauses while long queries wait for processors.
+//! A thread that yields may lose the rest of its time slice to low-priority background work. Background work therefore
+//! pauses while long queries are waiting for a processor.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 /// The time that a long query works before it yields.
 const TIME_SLICE: Duration = Duration::from_micros(200);
-/// The time that background work has between two pauses. It keeps a sixth of the time, however many queries run.
+/// How long background work runs between pauses. It gets at least a sixth of the time, however many queries run.
 const BACKGROUND_TIME_SLICE: Duration = Duration::from_millis(4);
 const BACKGROUND_PAUSE: Duration = Duration::from_millis(20);
 
@@ -51,13 +51,13 @@ pub(crate) fn begin_background_work() {
     });
 }
 
-/// Lets Linux move this thread to an idle processor, which it looks for when a thread wakes. A new thread may otherwise
-/// share the processor of its parent for 10 ms and more, since threads that yield often count as costly to move.
+/// Sleeps briefly, because Linux looks for an idle processor when a thread wakes. A new thread may otherwise share the
+/// processor of its parent for 10 ms or more, since Linux avoids moving threads that yield often.
 pub fn seek_idle_processor() {
     std::thread::sleep(Duration::from_micros(1));
 }
 
-/// Yields to other threads if its time slice is over. Long loops call it periodically, without holding a lock.
+/// Yields if the time slice of this thread is over. Long loops call it periodically, without holding a lock.
 pub fn yield_if_due() {
     match CURRENT.get() {
         WorkKind::Long { started_at } if started_at.elapsed() >= TIME_SLICE => {

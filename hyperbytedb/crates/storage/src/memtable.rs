@@ -1,7 +1,7 @@
-//! Points in memory that are in no file yet.
+//! Points in memory that have not been flushed yet.
 //!
 //! A memtable is a small log-structured tree: every write adds a sorted run, and eight runs of similar size are merged
-//! into one. Readers therefore meet few runs, each sorted by series and time and without duplicate keys, and a written
+//! into one. Readers therefore see few runs, each sorted by series and time and without duplicate keys, and a written
 //! row is copied a few times instead of once for every later write.
 
 use std::sync::Arc;
@@ -82,7 +82,7 @@ impl Memtable {
         })
     }
 
-    /// Replaces the runs `old` by `merged`; does nothing if they have left the memtable in the meantime.
+    /// Replaces the runs `old` with `merged`; does nothing if they have left the memtable in the meantime.
     pub fn replace(&mut self, old: &[SortedRun], merged: Option<SortedRun>) {
         let is_old = |run: &SortedRun| old.iter().any(|other| Arc::ptr_eq(&run.rows, &other.rows));
         if self.runs.iter().filter(|run| is_old(run)).count() != old.len() {

@@ -1,5 +1,4 @@
-//! The engine's metrics. Their names are defined here; their descriptions belong to the process, which alone knows
-//! where they are read.
+//! The engine's metrics. Their names are defined here; the process that exports them registers their descriptions.
 
 use std::time::Duration;
 
@@ -30,7 +29,7 @@ pub(crate) fn file_quarantined() {
 pub const FILES_CORRUPT: &str = "hyperbytedb_files_damaged_total";
 pub const SCRUB_BYTES: &str = "hyperbytedb_scrub_bytes_total";
 
-/// Counts a file of `bytes` bytes that was read against its checksums.
+/// Counts a file of `bytes` bytes that was verified against its checksums.
 pub(crate) fn file_scrubbed(bytes: u64) {
     counter!(SCRUB_BYTES).increment(bytes);
 }
@@ -40,7 +39,7 @@ pub(crate) fn file_corrupt() {
     counter!(FILES_CORRUPT).increment(1);
 }
 
-/// Counts a version from another node that exceeds the bound of cluster time.
+/// Counts a version from another node that is too far ahead of cluster time.
 pub(crate) fn version_beyond_clock() {
     counter!(VERSIONS_BEYOND_CLOCK).increment(1);
 }
@@ -68,13 +67,13 @@ pub struct BackgroundStats {
     pub rows_compacted: u64,
     pub compaction_bytes_read: u64,
     pub compaction_bytes_written: u64,
-    /// Files in excess of the necessary number, which compaction has yet to reduce.
+    /// The number of surplus files that compaction has yet to eliminate.
     pub debt_files: u64,
     pub files_expired: u64,
     pub bytes_expired: u64,
 }
 
-/// The same counts while the engine runs.
+/// The live counters behind [`BackgroundStats`].
 #[derive(Debug, Default)]
 pub(crate) struct BackgroundCounters(Mutex<BackgroundStats>);
 
@@ -114,7 +113,7 @@ impl BackgroundCounters {
         self.0.lock().compactions_failed += 1;
     }
 
-    /// Sets the number of files in excess of the necessary number.
+    /// Sets the number of surplus files that compaction has yet to eliminate.
     pub fn set_compaction_debt(&self, files: u64) {
         gauge!(COMPACTION_DEBT).set(files as f64);
         self.0.lock().debt_files = files;

@@ -1,9 +1,9 @@
-//! Verification of a migration: whether this node holds what the other server holds, and if not, why.
+//! Verifies a migration: checks whether this node has the same data as the source server, and explains differences.
 //!
 //! Versions show where each value came from (`clock/migrated.rs`), which distinguishes a client's change from a loss.
 //! `digests` hashes a time range by origin, which decides the usual case without moving any points. Where the digests
-//! differ, `compare` looks up each value of the other server, and `surplus` finds the copied values that it no longer
-//! has. Values are read as they were written, without the casts of `ALTER FIELD`.
+//! differ, `compare` looks up each value of the source server, and `surplus` finds the copied values that the source no
+//! longer has. Values are read as they were written, without the casts of `ALTER FIELD`.
 
 mod compare;
 mod digests;
@@ -39,22 +39,22 @@ pub struct VerifyScope {
     pub policy: String,
     /// Nanoseconds since 1970, both ends included.
     pub time: (i64, i64),
-    /// The version of the source that they are compared with; `None` if no migration has copied into the database.
+    /// The version of the source snapshot to compare with; `None` if no migration has copied into the database.
     pub source: Option<Version>,
 }
 
 /// Where a value came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ValueOrigin {
-    /// From the other server, no later than the source that is compared.
+    /// Copied from the source server, and part of the compared snapshot.
     Migrated,
-    /// From the other server, after that source was taken.
+    /// Copied from the source server after that snapshot was taken.
     LaterCopy,
     /// From a client, or from an earlier migration.
     Client,
 }
 
-/// The boundaries between the origins of values.
+/// Determines the origin of a value from its version.
 #[derive(Debug, Clone, Copy)]
 struct OriginClassifier(Option<(MigrationVersions, Version)>);
 

@@ -13,9 +13,9 @@ use crate::error::{Result, StorageError};
 use crate::files::{EVICTED_SUFFIX, LocalStore};
 use crate::state::EngineState;
 
-/// The ending of an orphaned file that is kept for a while.
+/// The file name suffix of an orphaned file that is kept for a while.
 pub const ORPHAN_SUFFIX: &str = ".orphan";
-/// The time for which it is kept.
+/// How long a renamed orphan is kept.
 const ORPHAN_RETENTION: Duration = Duration::from_secs(3 * 24 * 3600);
 
 /// Scans the data directory at startup. Removes unfinished files, and also all other orphaned files if the catalog is
@@ -36,7 +36,7 @@ pub(crate) fn sweep(state: &EngineState, garbage: &HashSet<String>) -> Result<()
             orphans.push(path);
             continue;
         }
-        // A file that is only in a bucket leaves a small file here, and cached blocks of its data.
+        // An evicted file leaves a marker here, and possibly cached blocks of its data.
         let file = path.strip_suffix(EVICTED_SUFFIX).unwrap_or(&path);
         let is_unfinished = file.ends_with(".parquet.tmp") || file.ends_with(".part");
         if cataloged.contains(file)
@@ -45,7 +45,7 @@ pub(crate) fn sweep(state: &EngineState, garbage: &HashSet<String>) -> Result<()
         {
             continue;
         }
-        // A catalog with all its records proves that it never named the file, or has dropped it.
+        // A complete catalog proves that the file was never committed, or has been dropped.
         if is_unfinished || is_complete {
             tracing::info!(path, "removed a file left behind by a crash");
             store.remove(&path)?;
@@ -68,7 +68,7 @@ fn system_time(time_ns: i64) -> SystemTime {
     SystemTime::UNIX_EPOCH + since_epoch
 }
 
-/// Renames an orphaned file and sets its modification time, from which the time it is kept is counted.
+/// Renames an orphaned file and sets its modification time, which starts its retention period.
 fn rename_as_orphan(state: &EngineState, store: &LocalStore, path: &str) -> Result<String> {
     let orphan_path = format!("{path}{ORPHAN_SUFFIX}");
     let (from, to) = (store.path(path), store.path(&orphan_path));

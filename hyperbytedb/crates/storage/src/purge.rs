@@ -8,7 +8,7 @@ use crate::error::Result;
 use crate::files::PurgeMessage;
 use crate::state::EngineState;
 
-/// Removes files until told to stop. The next start finds the remaining ones in the catalog.
+/// Removes files until it is stopped. The next start finds any remaining ones in the catalog.
 pub(crate) fn purge_loop(state: &EngineState, files: &Receiver<PurgeMessage>) {
     while let Ok(PurgeMessage::File(file)) = files.recv() {
         if let Err(error) = purge(state, &file) {

@@ -1,5 +1,5 @@
 //! The quarantine for corrupt files on a cluster node. Other nodes hold the same points: the catalog drops the
-//! files, and anti-entropy brings the points back. The files stay on disk under another name.
+//! files, and anti-entropy restores the points. The files stay on disk under another name.
 
 use std::fs::File;
 use std::io;
@@ -13,7 +13,7 @@ use crate::files::FileHandle;
 use crate::state::EngineState;
 use crate::table::Table;
 
-/// The error of Linux for an unreadable sector (`EIO`).
+/// The Linux error code for an unreadable sector (`EIO`).
 const EIO: i32 = 5;
 /// The file name suffix of a quarantined file.
 const QUARANTINE_SUFFIX: &str = ".damaged";
@@ -54,10 +54,10 @@ fn check_mounted(state: &EngineState) -> Result<()> {
     }
 }
 
-/// Fails when a file is damaged. A file without checksums is accepted.
+/// Verifies a file against its checksums, unless it was verified before. A file without checksums is accepted.
 ///
 /// # Errors
-/// Names the file.
+/// When the file is missing or corrupt; the message names it.
 pub(crate) fn verify(state: &EngineState, file: &FileHandle) -> Result<()> {
     if !state.inventory.digests.is_verified(file.id) {
         state.data.verify(file)?;
@@ -74,8 +74,8 @@ fn is_lost(path: &Path) -> bool {
     result.is_err_and(|error| error.kind() == io::ErrorKind::NotFound || is_disk_error(&error))
 }
 
-/// Quarantines the file that an error reports as damaged, if it belongs to the table and is lost. A file that merely
-/// could not be read now may be intact.
+/// Quarantines the file that an error names, if it belongs to the table and is corrupt or lost. Other read errors may
+/// be temporary, and are ignored.
 ///
 /// # Errors
 /// When the catalog cannot be written, or the data directory is empty.
@@ -89,7 +89,7 @@ pub(crate) fn quarantine_failed_file(
     let failed_file = table.read().files.iter().find(matches_error).cloned();
     let is_lost = |file: &Arc<FileHandle>| match error {
         StorageError::CorruptFile { .. } => true,
-        // A bucket that does not answer now still has the file.
+        // An evicted file is not lost just because the bucket is unreachable.
         StorageError::Io { path, .. } => !state.data.is_evicted(file) && is_lost(path),
         _ => false,
     };

@@ -1,7 +1,7 @@
 //! The read path: a consistent view of one table, and the merging of its sources.
 //!
 //! A source is a data file or a sorted run in memory. A `ReadView` copies the table's lists of files, runs and
-//! tombstones under one hold of the table lock. Sources are immutable and reference-counted, so later writes, flushes
+//! tombstones while holding the table lock once. Sources are immutable and reference-counted, so later writes, flushes
 //! and compactions do not change what the view reads, and they do not have to wait for the query.
 //!
 //! # Merge only where necessary

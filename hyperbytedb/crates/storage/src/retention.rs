@@ -1,6 +1,6 @@
-//! Removes points older than their retention policy from disk. Whole files are removed as soon as their partition has
-//! expired completely; readers have not seen the points since they expired. Files whose points are all deleted are
-//! removed in the same way, which needs no space and reads nothing.
+//! Removes expired points from disk. Queries stop seeing points as soon as they expire, but a file is removed only when
+//! its whole partition has expired. Files whose points are all deleted are removed in the same way, which needs no disk
+//! space and no reads.
 
 mod expire;
 pub(crate) mod worker;

@@ -17,7 +17,7 @@ pub mod convert;
 pub mod merge;
 pub mod retyped;
 
-/// Numbers a field column (a name with a type) within its measurement.
+/// Identifies a field column (a name and a type) within its measurement.
 pub type ColumnId = u32;
 
 /// Rows sorted by (series, time), each (series, time) once.
@@ -27,14 +27,14 @@ pub struct Rows {
     /// Nanoseconds since 1970.
     pub times: Vec<i64>,
     pub versions: Versions,
-    /// Sorted by column number.
+    /// Sorted by column id.
     pub columns: Vec<Column>,
 }
 
 /// The versions of the rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Versions {
-    /// All rows of one write.
+    /// All rows have the same version, as those of a single write do.
     Uniform(Version),
     /// For each row the highest version that it was merged from.
     PerRow(Vec<Version>),
@@ -91,7 +91,7 @@ impl Rows {
         }
     }
 
-    /// The version of one value: its own if it is older than its row.
+    /// The version of one value, which may be older than the version of its row.
     #[must_use]
     pub fn value_version(&self, column: &Column, row: usize) -> Version {
         match &column.value_versions {
@@ -100,7 +100,7 @@ impl Rows {
         }
     }
 
-    /// The column with a given number.
+    /// The column with a given id.
     #[must_use]
     pub fn column(&self, id: ColumnId) -> Option<&Column> {
         self.columns
@@ -109,7 +109,7 @@ impl Rows {
             .map(|index| &self.columns[index])
     }
 
-    /// The wanted columns or all, in the order of their numbers.
+    /// The projected columns, or all without a projection, in id order.
     pub(crate) fn select_columns(
         &self,
         projection: Option<&[ColumnId]>,
@@ -201,7 +201,7 @@ impl Rows {
         std::iter::from_fn(move || {
             let rest = &self.series[from..rows.end];
             let series = *rest.first()?;
-            // Ranges are short or very long, so the end is searched in growing steps.
+            // Ranges are short or very long, so the end is found by exponential search.
             let mut step = 1;
             while step < rest.len() && rest[step] == series {
                 step *= 2;
@@ -215,7 +215,7 @@ impl Rows {
         })
     }
 
-    /// The rows of some sorted, disjoint ranges, with all columns, or with the wanted ones that have a value
+    /// The rows of some sorted, disjoint ranges, with all columns, or with the projected ones that have a value
     /// in these rows. Contiguous rows are not copied.
     #[must_use]
     pub fn take_ranges(
@@ -271,8 +271,8 @@ impl Rows {
         }
     }
 
-    /// The rows at `positions`, in that order, with all columns or the wanted ones. Columns without a value in these rows
-    /// are left out.
+    /// The rows at `positions`, in that order, with all columns or the projected ones. Columns without a value in these
+    /// rows are left out.
     #[must_use]
     pub fn take(&self, positions: &[u32], projection: Option<&[ColumnId]>) -> Rows {
         let indices = UInt32Array::from(positions.to_vec());

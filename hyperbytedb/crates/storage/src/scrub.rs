@@ -1,4 +1,4 @@
-//! The scrubber reads every file against its checksums once a week, so that a corrupt byte is found while another copy
+//! The scrubber verifies the checksums of every file once a week, so that a corrupt byte is found while another copy
 //! exists, and not years later by a query.
 
 use std::sync::Arc;
@@ -13,12 +13,12 @@ use crate::table::Table;
 
 /// The interval between searches for files that are due.
 const POLL_INTERVAL: Duration = Duration::from_secs(600);
-/// Bytes read per second, since others need the disk, too.
+/// Limits the read rate, to leave disk bandwidth for other work.
 const BYTES_PER_SECOND: u64 = 32 << 20;
 /// Spreads the scrub times of consecutive file ids over the week (Knuth's multiplicative hash).
 const HASH_MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
 
-/// Reads files when they are due, until told to stop.
+/// Verifies files when they are due, until stopped.
 pub(crate) fn scrub_loop(state: &EngineState) {
     let mut last = state.clock.now_ns();
     while !state.scrub.is_stopped() {
@@ -29,7 +29,7 @@ pub(crate) fn scrub_loop(state: &EngineState) {
     }
 }
 
-/// Reads the files that were due within a range of time (nanoseconds, the start excluded); returns how many are
+/// Verifies the files that were due within a time range (nanoseconds, the start excluded); returns how many are
 /// corrupt.
 fn scrub(state: &EngineState, time: (i64, i64)) -> u64 {
     let mut corrupt_count = 0;
@@ -64,7 +64,7 @@ fn scrub_file(state: &EngineState, table: &Arc<Table>, file: &Arc<FileHandle>) -
     false
 }
 
-/// Returns true if a file's weekly scrub time lies within a range of time.
+/// Returns true if a file's weekly scrub time falls within a time range.
 fn is_due(id: u64, (after, until): (i64, i64)) -> bool {
     let offset = (id.wrapping_mul(HASH_MULTIPLIER) % WEEK_NS.unsigned_abs()).cast_signed();
     let weeks = |time: i64| (time - offset).div_euclid(WEEK_NS);
@@ -121,7 +121,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let engine = engine_with_corrupt_file(&directory, None);
         assert_eq!(scrub(&engine.state, (0, WEEK_NS)), 1);
-        // It is the only file.
+        // A single node has no other copy, so the file is not quarantined.
         assert_eq!(scrub(&engine.state, (0, WEEK_NS)), 1);
         let directory = tempfile::tempdir().unwrap();
         let engine = engine_with_corrupt_file(&directory, Some(ReplicationConfig::default()));

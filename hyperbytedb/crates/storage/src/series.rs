@@ -20,7 +20,7 @@ mod tests;
 /// Bytes of dropped keys that are not worth freeing.
 const MIN_RECLAIM_BYTES: usize = 1 << 20;
 
-/// Numbers a series within its measurement, for as long as the process runs.
+/// Identifies a series within its measurement. Valid until the process exits.
 pub type SeriesId = u32;
 
 /// All series of one measurement.
@@ -108,13 +108,13 @@ fn take_text<'k>(rest: &mut &'k [u8]) -> Option<Cow<'k, str>> {
     Some(Cow::Owned(String::from_utf8_lossy(&text).into_owned()))
 }
 
-/// The tags of a key, in order. Of an invalid key, returns the tags that can be read.
+/// The tags of a key, in order. For an invalid key, returns the tags that can be read.
 pub fn tag_pairs(key: &[u8]) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
     let mut rest = key;
     std::iter::from_fn(move || Some((take_text(&mut rest)?, take_text(&mut rest)?)))
 }
 
-/// The tag set of a key. Of an invalid key, returns the tags that can be read.
+/// The tag set of a key. For an invalid key, returns the tags that can be read.
 #[must_use]
 pub fn decode_key(bytes: &[u8]) -> TagSet {
     let owned = tag_pairs(bytes).map(|(key, value)| (key.into_owned(), value.into_owned()));
@@ -129,7 +129,7 @@ impl SeriesIndex {
         self.slots.find(hash, |id| self.key(*id) == key).copied()
     }
 
-    /// The id of a key, created if necessary; true if it is new.
+    /// Returns the id of a key, creating it if necessary, and whether it is new.
     pub fn insert(&mut self, key: &[u8]) -> (SeriesId, bool) {
         if let Some(id) = self.find(key) {
             return (id, false);
@@ -230,7 +230,7 @@ impl SeriesIndex {
         self.dropped_bytes > MIN_RECLAIM_BYTES && self.dropped_bytes > self.keys.len() / 2
     }
 
-    /// Frees the keys of dropped series, which nobody may ask for any more. From then on each takes eight bytes.
+    /// Frees the keys of dropped series; they must not be read afterwards. Each such series then takes eight bytes.
     pub fn free_dropped(&mut self) {
         let mut keys = Vec::with_capacity(self.keys.len().saturating_sub(self.dropped_bytes));
         let mut start = 0;
@@ -266,7 +266,7 @@ impl SeriesIndex {
         self.live.is_empty()
     }
 
-    /// The positions of some series in the order of keys, by id. Entries of other ids have no meaning.
+    /// The rank in key order of each of the given series, indexed by id. The entries for other ids are meaningless.
     #[must_use]
     pub fn ranks(&self, series: &SeriesSet) -> Vec<u32> {
         let mut order: Vec<SeriesId> = series.iter().collect();

@@ -1,4 +1,4 @@
-//! Loops over numbers that use the widest vectors of the processor at hand.
+//! Loops over numbers that use the widest SIMD vectors that the CPU supports.
 //!
 //! The programs are built for every x86-64 processor, and the oldest ones cannot compare vectors of 64-bit integers.
 //! With AVX2, such loops are three to six times as fast.
@@ -7,7 +7,7 @@ use std::hint::select_unpredictable;
 
 use fearless_simd::{Level, dispatch};
 
-/// The number of values in one step of a loop: enough for several vectors, which do not wait for each other.
+/// The number of values per loop iteration: enough for several independent vectors.
 const LANES: usize = 16;
 
 /// Runs a loop that is compiled once for each instruction set. That applies only to inlined code, so mark the closure

@@ -1,8 +1,8 @@
 //! The state that all threads of the engine share.
 //!
 //! Take locks in this order: `FlushState::running`, `RetentionState::running` or a compaction claim; `positions` or
-//! `FileInventory::orphans`; `schema`; `series_bounds`; one table; any other lock. ARCHITECTURE.md has the details. No data
-//! file is read or removed under `positions`, because every write waits for that lock.
+//! `FileInventory::orphans`; `schema`; `series_bounds`; one table; any other lock. ARCHITECTURE.md has the details. No
+//! data file is read or removed while `positions` is held, because every write waits for that lock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -62,8 +62,8 @@ pub(crate) use inventory::FileInventory;
 pub(crate) use replication::{ReplicationSource, ReplicationState};
 pub(crate) use retention::RetentionState;
 
-/// Nanoseconds that points are kept beyond the time promised to continuous queries when they are planned. A query that
-/// runs past the end of a partition still finds all points it was planned for.
+/// How long points are retained beyond the time that continuous queries are planned for, in nanoseconds. A query that
+/// is still running when a partition expires thus finds all of its points.
 pub(crate) const PLANNING_GRACE_NS: i64 = 120_000_000_000;
 
 pub(crate) struct EngineState {
@@ -81,7 +81,7 @@ pub(crate) struct EngineState {
     pub applied: AppliedState,
     pub data: Arc<DataFiles>,
     pub inventory: FileInventory,
-    /// The number of WAL entries that the last start could not read.
+    /// The number of WAL entries that were unreadable at the last startup.
     pub wal_entries_lost: AtomicU64,
     pub schema: RwLock<Schema>,
     /// Held during each group commit, each schema change and each freeze, so that these happen before or after a write,
@@ -101,7 +101,7 @@ pub(crate) struct EngineState {
 }
 
 impl EngineState {
-    /// All tables. The schema is unlocked on return, so callers may take other locks, and hold them for long.
+    /// All tables. The schema is unlocked on return, so callers may take other locks and hold them.
     pub fn tables(&self) -> Vec<Arc<Table>> {
         self.schema.read().tables(None)
     }
@@ -182,7 +182,7 @@ impl EngineState {
     }
 
     /// The time before which points of a policy are removed from disk, in nanoseconds since 1970; `None` if the policy
-    /// keeps them for ever, or while the clock is not trusted.
+    /// keeps them forever, or while the clock is not trusted.
     pub fn removal_cutoff(&self, policy: &Policy) -> Option<i64> {
         if policy.duration_ns == 0 {
             return None;
@@ -201,7 +201,7 @@ impl EngineState {
         self.config.layout.keep_versions || self.schema.read().open_migration().is_ok()
     }
 
-    /// The version of a change: the one that another node gave it, otherwise the next one.
+    /// The version of a change: the one assigned by another node, otherwise a new one.
     pub fn assign_version(&self, remote_version: Option<Version>) -> Version {
         match remote_version {
             Some(version) => {
@@ -217,8 +217,8 @@ impl EngineState {
         Arc::new(FileHandle::new(file, self.inventory.purge.clone()))
     }
 
-    /// Moves the clock past a version that another node gave to a write. In a cluster it does so only within the bound
-    /// of cluster time; the write is accepted in any case.
+    /// Advances the clock past the version of a write from another node. In a cluster, the clock stays within the bound
+    /// on cluster time; the write is accepted either way.
     pub fn observe_remote_version(&self, version: Version) {
         if self.replication.source.is_none() {
             self.clock.observe(version);
@@ -237,12 +237,12 @@ impl EngineState {
         Ok(())
     }
 
-    /// Asks for a flush without waiting for it.
+    /// Requests a flush without waiting for it.
     pub fn request_flush(&self) {
         self.flush.request_flush();
     }
 
-    /// The current position record.
+    /// Builds the record of a flush up to the WAL position `flushed`.
     pub fn position_record(&self, flushed: u64) -> FlushPosition {
         FlushPosition {
             flushed,

@@ -33,7 +33,7 @@ pub struct Table {
     /// The name in the WAL, in the catalog, in paths, and between nodes. Renames do not change it.
     pub(crate) stored_name: TableName,
     name: RwLock<Arc<TableName>>,
-    /// Set when the measurement is dropped. Holders of this table must then look it up anew.
+    /// Set when the measurement is dropped. Holders of this table must then look it up again.
     dropped: AtomicBool,
     /// Set when expired rows were removed, which may leave series without points.
     rows_expired: AtomicBool,
@@ -46,9 +46,9 @@ pub struct Table {
 pub(crate) struct TableInner {
     pub columns: Vec<ColumnDef>,
     by_name: HashMap<String, Vec<ColumnId>>,
-    /// Columns of dropped fields, which have no later value. They are not in `by_name`.
+    /// Columns of dropped fields that have not been written since. They are not in `by_name`.
     pub dropped_columns: BTreeSet<ColumnId>,
-    /// By field.
+    /// Keyed by field name.
     pub declared_types: BTreeMap<String, DeclaredType>,
     pub series: SeriesIndex,
     pub memtable: Memtable,
@@ -60,7 +60,7 @@ pub(crate) struct TableInner {
     pub tombstones: Tombstones,
     /// The columns have changed since the catalog recorded them.
     pub schema_changed: bool,
-    /// The watches of searches for series without points.
+    /// Record the writes that arrive during searches for empty series.
     watches: Vec<Weak<WriteWatch>>,
 }
 
@@ -138,10 +138,10 @@ impl Table {
         self.dropped.store(true, Ordering::Release);
     }
 
-    /// Frees the keys of dropped series if they are the majority and no query can have rows of them. To be called after
+    /// Frees the keys of dropped series if they are the majority and no query can still hold their rows. Call it after
     /// a flush.
     pub(crate) fn free_keys(self: &Arc<Self>) {
-        /// The schema and the flush.
+        /// The references held by the schema and by the flush.
         const INTERNAL_REFERENCES: usize = 2;
         let mut inner = self.write();
         // New holders of the table see none of the dropped series.
@@ -169,7 +169,7 @@ impl TableInner {
         tombstones.any(|tombstone| tombstone.applies_to_file(file))
     }
 
-    /// Bytes of points that are in no file yet.
+    /// The size of the points that are not flushed yet, in bytes.
     #[must_use]
     pub fn unflushed_bytes(&self) -> usize {
         self.memtable.bytes() + self.frozen.iter().map(|run| run.bytes).sum::<usize>()
@@ -207,7 +207,7 @@ impl TableInner {
         }
     }
 
-    /// Moves the runs in memory to the frozen ones, where an earlier, failed flush may have left some.
+    /// Moves the memtable's runs to `frozen`, which may still hold runs from a failed flush.
     pub fn freeze(&mut self) {
         let runs = self.memtable.take();
         self.frozen.extend(runs);
@@ -248,14 +248,14 @@ impl TableInner {
         self.drop_columns(&tombstone, &[]);
     }
 
-    /// Starts to record which series get rows later than a version.
+    /// Starts recording which series receive rows with a version above `after`.
     pub fn watch(&mut self, after: Version) -> Arc<WriteWatch> {
         let watch = Arc::new(WriteWatch::new(after, self.max_version()));
         self.watches.push(Arc::downgrade(&watch));
         watch
     }
 
-    /// Replaces files by others. The old ones are removed when their last reader is gone.
+    /// Replaces the `removed` files with `added`. The old files are deleted when their last reader is done.
     pub fn replace_files(&mut self, removed: &[u64], added: Vec<Arc<FileHandle>>) {
         self.files.retain(|file| {
             let is_removed = removed.contains(&file.id);

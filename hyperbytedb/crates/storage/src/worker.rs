@@ -1,4 +1,4 @@
-//! Threads of the engine that work until they are told to stop and report their panics.
+//! The engine's worker threads. They run until stopped, and their panics are recorded.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -68,11 +68,11 @@ impl Worker {
     }
 }
 
-/// The niceness of background work, which gives requests priority on the processors.
+/// The niceness of background work, which gives requests priority on the CPU.
 const NICENESS: i32 = 10;
 
-/// Runs work in a thread of its own and waits for its end, so that a panic affects nothing else. Background work gets a
-/// smaller share of the processors.
+/// Runs work on its own thread and waits for it, so that a panic affects nothing else. Background work runs at a lower
+/// CPU priority.
 ///
 /// # Errors
 /// When the operating system cannot start a thread.
@@ -83,8 +83,8 @@ pub(crate) fn run_isolated<T: Send>(
 ) -> std::io::Result<std::thread::Result<T>> {
     let run = || {
         if in_background {
-            // Applies to this thread only. If it fails, the work takes its full share, which does no harm while
-            // processors are idle.
+            // Applies to this thread only. If it fails, the work runs at normal priority, which is harmless while CPUs
+            // are idle.
             let _ignored = rustix::process::nice(NICENESS);
             long_work::begin_background_work();
         }
@@ -105,7 +105,7 @@ pub(crate) struct WorkerSignal {
 }
 
 impl WorkerSignal {
-    /// Wakes them now.
+    /// Wakes all waiting threads.
     pub fn notify(&self) {
         *self.generation.lock() += 1;
         self.notified.notify_all();
@@ -141,10 +141,10 @@ mod tests {
     #[test]
     fn worker_panic_is_recorded() {
         let panicked = PanickedWorkers::default();
-        let healthy = Worker::start("well", &panicked, || {}).unwrap();
-        let failing = Worker::start("ill", &panicked, || panic!("a test's")).unwrap();
+        let healthy = Worker::start("healthy", &panicked, || {}).unwrap();
+        let failing = Worker::start("failing", &panicked, || panic!("test panic")).unwrap();
         healthy.join();
         failing.join();
-        assert_eq!(panicked.names(), ["ill"]);
+        assert_eq!(panicked.names(), ["failing"]);
     }
 }

@@ -1,4 +1,4 @@
-//! The folders of the crate may only use each other in one direction. Cargo cannot check that within a crate, so this
+//! Modules of the crate may depend on each other in one direction only. Cargo cannot check that within a crate, so this
 //! test reads the `use` lines.
 
 // A test that cannot continue has failed.
@@ -11,7 +11,7 @@ use std::path::Path;
 
 use arrows::LayerRules;
 
-/// From the lowest level up: a folder may use those of earlier rows.
+/// From the lowest level up: a module may use those in earlier rows.
 const LEVELS: &[&[&str]] = &[
     &[
         "clock",
@@ -44,9 +44,9 @@ const LEVELS: &[&[&str]] = &[
     &["formats"],
 ];
 
-/// Uses within a row or upwards: file handles contain catalog entries, and paths their names; the catalog stores
-/// watermarks of other WALs; errors contain versions and full disks; checks of free space are valid for a time;
-/// the layout of a file depends on its versions.
+/// Allowed dependencies within a level or upwards. File handles contain catalog entries, and paths contain their names.
+/// The catalog stores watermarks of other WALs. Errors contain versions and full disks. Free-space checks expire with
+/// time. The layout of a file depends on its versions.
 const EXCEPTIONS: &[(&str, &str)] = &[
     ("config", "clock"),
     ("disk", "clock"),

@@ -26,9 +26,9 @@ use crate::http::common::error::HttpError;
 use crate::http::common::request::{HttpRequest, RequestParameters};
 use crate::http::common::response::{HttpResponse, ResponseBody, json, no_content, respond};
 
-/// The number of concurrent backups. Each one retains files that could otherwise be deleted.
+/// The maximum number of concurrent backups. Each one retains files that could otherwise be deleted.
 const MAX_BACKUPS: usize = 4;
-/// The time for which a backup is kept after the last request for it.
+/// The time for which a backup is retained after its last request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 const CHUNK_BYTES: usize = 1 << 20;
 /// The number of chunks that may wait for the client.
@@ -215,7 +215,7 @@ pub fn export(engine: &Arc<Engine>, request: &HttpRequest) -> Result<HttpRespons
     Ok(stream_response("text/plain; charset=utf-8", move |send| {
         if let Err(error) = write_lines(&engine, &selection, send) {
             tracing::error!(%error, database = selection.database, "export interrupted");
-            // Tells the client that the export is incomplete.
+            // Marks the export as incomplete for the client.
             send(Bytes::from(format!("\n{INCOMPLETE_MARKER}: {error}\n")));
         }
     }))
@@ -280,7 +280,7 @@ fn export_parquet(
         move |send| {
             if let Err(error) = write_parquet(&engine, &name, selection.time, unit, context, send) {
                 tracing::error!(%error, database = name.database, "export interrupted");
-                // No Parquet file ends like this, so that readers notice the error.
+                // No Parquet file ends with this marker, so readers notice the error.
                 send(Bytes::from(format!("\n{INCOMPLETE_MARKER}: {error}\n")));
             }
         },

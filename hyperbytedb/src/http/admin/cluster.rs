@@ -44,7 +44,7 @@ pub async fn handle(
     Ok(json(StatusCode::OK, &body))
 }
 
-/// The name of a state.
+/// The name of a node state in responses.
 fn state_name(state: i32) -> &'static str {
     match NodeState::try_from(state).unwrap_or_default() {
         NodeState::Unspecified | NodeState::Joining => "joining",
@@ -64,8 +64,8 @@ fn raft_role_name(role: i32) -> &'static str {
     }
 }
 
-/// The other nodes as seen by this one, with their replication progress. If the replicator does not answer, the
-/// response says so.
+/// This node's view of its peers, with their replication progress. If the replicator is unreachable, the response
+/// reports it as down.
 async fn metrics(cluster: &Cluster) -> Value {
     let status = cluster.status().await;
     let (status, replicator) = match status {
@@ -109,7 +109,7 @@ fn peer_json(peer_json: &PeerStatus) -> Value {
     })
 }
 
-/// The nodes known to the replicator. If it does not answer, only this node is listed, so that others can learn the
+/// The nodes known to the replicator. If it is unreachable, only this node is listed, so that others can learn the
 /// replicator's address.
 async fn nodes(cluster: &Cluster) -> Result<Value, ReplicationError> {
     let response = cluster.replicator.clone().members(MembersRequest {}).await;

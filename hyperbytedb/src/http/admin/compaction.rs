@@ -19,7 +19,7 @@ use crate::http::common::response::{HttpResponse, json};
 
 /// The number of compaction requests that may run or wait.
 const MAX_PENDING_REQUESTS: usize = 16;
-/// The longest time to wait for the end of a compaction. Clients that want to wait longer can repeat the request.
+/// The longest time to wait for a compaction to finish. Clients that want to wait longer can repeat the request.
 const MAX_WAIT: Duration = Duration::from_secs(300);
 
 /// `GET /api/v1/storage`.
@@ -36,9 +36,9 @@ struct CompactionRequest {
     db: Option<String>,
     rp: Option<String>,
     measurement: Option<String>,
-    /// RFC 3339: only measurements with files that have later points.
+    /// An RFC 3339 time. Selects only measurements whose files have points at or after it.
     from: Option<String>,
-    /// RFC 3339: only measurements with files that have earlier points.
+    /// An RFC 3339 time. Selects only measurements whose files have points before it.
     to: Option<String>,
     wait_secs: u64,
     /// `ok` confirms a wall clock that the server considers suspect. No files are compacted then.
@@ -69,7 +69,7 @@ impl Default for CompactionQueue {
 }
 
 impl CompactionQueue {
-    /// `POST /api/v1/compact`: flushes memory to files and compacts these until each time partition has a single file.
+    /// `POST /api/v1/compact`: flushes the memtables and compacts until each time partition has a single file.
     /// Returns the remaining work. The status is 202 if the compaction takes longer than `wait_secs`; it then continues
     /// in the background.
     ///
@@ -195,7 +195,7 @@ impl CompactionRequest {
         selection(self) == selection(other)
     }
 
-    /// The selected measurements.
+    /// Returns a predicate that matches the selected tables.
     fn filter(&self) -> Result<impl Fn(&Table) -> bool + Send + Sync + use<>, HttpError> {
         let time = |name: &str, text: &Option<String>, default: i64| match text {
             None => Ok(default),

@@ -36,8 +36,8 @@ pub fn list(
     Ok(json(StatusCode::OK, &file_list_json(&file_list, data_dir)))
 }
 
-/// Rounds nanoseconds down to microseconds. Many programs support nothing finer, and they query the node for later
-/// points from the same time on.
+/// Rounds nanoseconds down to microseconds. Many programs support no finer unit, and they use the same time as the
+/// lower bound when they query the node for later points.
 fn floor_to_microseconds(ns: i64) -> i64 {
     ns - ns.rem_euclid(1000)
 }

@@ -1,4 +1,4 @@
-//! `/api/v1/import`: writes a file that a browser has sent, with the code of `hyperbytedb import`.
+//! `/api/v1/import`: imports a file uploaded by a browser, using the same code as `hyperbytedb import`.
 
 use bytes::Bytes;
 use http_server::layers::Authorize;
@@ -78,7 +78,7 @@ pub async fn handle(
     Ok(json(StatusCode::OK, &json!(report)))
 }
 
-/// A misspelt `dry_run` or `timezone` would store points that are hard to remove.
+/// Rejects unknown parameters: a misspelt `dry_run` or `timezone` would store points that are hard to remove.
 fn check_parameter_names(parameters: &RequestParameters) -> Result<(), HttpError> {
     const COMMON_PARAMETERS: [&str; 8] = [
         "db",

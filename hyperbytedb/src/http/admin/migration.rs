@@ -48,7 +48,7 @@ pub async fn handle(
     Ok(json(StatusCode::OK, &response))
 }
 
-/// The operations that concern the whole cluster.
+/// Runs an operation that affects the whole cluster.
 fn run_cluster_operation(
     service: &MigrationService,
     operation: &str,
@@ -90,7 +90,7 @@ fn run_cluster_operation(
     Ok(Value::Null)
 }
 
-/// The operations that concern the points of this node.
+/// Runs an operation on the points of this node.
 fn run_local_operation(engine: &Engine, operation: &str, body: &[u8]) -> Result<Value, HttpError> {
     let response = match operation {
         "digests" => engine.migration_digests(&parse(body)?).map(|digests| {

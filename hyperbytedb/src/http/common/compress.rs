@@ -9,18 +9,18 @@ use libdeflater::{CompressionLvl, Compressor};
 
 use super::response::{HttpResponse, ResponseBody};
 
-/// The sizes of bodies that are compressed at once. Larger ones would block the thread for too long.
+/// The sizes of bodies that are compressed in one step. Larger ones would block the thread for too long.
 const INLINE_SIZE_RANGE: RangeInclusive<usize> = MIN_COMPRESSED_BYTES as usize..=256 << 10;
 
-/// The compression level for streams. Higher levels take up to three times as long and save a tenth of the bytes; the
-/// lowest level produces up to twice as many.
+/// The compression level for streams. Higher levels take up to three times as long and save only 10 %; the lowest
+/// level produces up to twice as many bytes.
 pub const COMPRESSION_LEVEL: u8 = 2;
 
-/// The minimum size of a compressed body. Smaller ones are three packets at most, which take less time to
-/// send than to compress.
+/// The size below which bodies are not compressed. They fit in three packets, which take less time to send than to
+/// compress.
 pub const MIN_COMPRESSED_BYTES: u16 = 4_096;
 
-/// Compresses a result if the client accepts gzip. InfluxDB never compresses errors.
+/// Compresses a successful response if the client accepts gzip. InfluxDB never compresses errors.
 #[must_use]
 pub fn compress(mut response: HttpResponse, request_headers: &HeaderMap) -> HttpResponse {
     let ResponseBody::Full(Some(plain)) = response.body() else {
@@ -40,7 +40,7 @@ pub fn compress(mut response: HttpResponse, request_headers: &HeaderMap) -> Http
     response
 }
 
-/// libdeflate cannot stream, but its first level is a third faster than that of streams, and leaves fewer bytes.
+/// libdeflate cannot stream, but its level 1 is a third faster than the streaming encoder and compresses better.
 fn gzip(plain: &Bytes) -> Option<Vec<u8>> {
     let mut compressor = Compressor::new(CompressionLvl::new(1).ok()?);
     let mut gzipped = vec![0; compressor.gzip_compress_bound(plain.len())];

@@ -1,4 +1,4 @@
-//! CORS: the headers with which browsers let pages of other origins talk to the server.
+//! The CORS headers that let web pages from other origins access the server.
 
 use hyper::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,

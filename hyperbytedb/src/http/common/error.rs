@@ -1,7 +1,7 @@
 //! The single table that maps errors to HTTP responses.
 //!
 //! Use 4xx only for a request that can never succeed, because agents drop a batch on it. A request that may succeed
-//! later gets 503 with `Retry-After` and a JSON body, because some agents retry for ever on a body that is not JSON.
+//! later gets 503 with `Retry-After` and a JSON body, because some agents retry forever on a body that is not JSON.
 
 use auth::{AuthError, Forbidden};
 use bytes::Bytes;
@@ -37,7 +37,7 @@ pub enum HttpError {
     Parameter(String),
     #[error("404 page not found")]
     NotFound,
-    /// With the allowed methods.
+    /// Contains the allowed methods.
     #[error("Method Not Allowed")]
     MethodNotAllowed(&'static str),
     /// A bucket name that refers to no database.
@@ -87,7 +87,7 @@ pub enum HttpError {
     /// A replication header from a sender that is not a peer.
     #[error("{0}")]
     ForgedReplicationHeader(#[from] ForgedReplicationHeader),
-    /// The server rejected the head of the request.
+    /// The server rejected the request line or headers.
     #[error("{0}")]
     Head(#[from] HeadError),
     #[error("{0}")]
@@ -98,7 +98,7 @@ pub enum HttpError {
     RateLimited(#[from] RateLimited),
     #[error("{0}")]
     OutcomeUnknown(#[from] OutcomeUnknown),
-    /// From one node to another.
+    /// An error returned to a peer.
     #[error("{0}")]
     Cluster(ClusterError),
     #[error("{0}")]
@@ -118,9 +118,9 @@ impl From<StatementError> for HttpError {
     }
 }
 
-/// The challenge for credentials, as in InfluxDB.
+/// The `WWW-Authenticate` challenge, as in InfluxDB.
 const REALM: &str = "Basic realm=\"InfluxDB\"";
-/// The number of lines or points that were not stored. The message counts only those rejected for one reason.
+/// The header with the total number of rejected lines or points. The error message counts only one cause.
 const REJECTED_COUNT_HEADER: &str = "x-hyperbytedb-refused";
 /// The number of seconds after which a client may retry.
 const RETRY_AFTER_SECONDS: &str = "1";
@@ -232,7 +232,7 @@ impl HttpError {
         }
     }
 
-    /// The number of lines or points of a write that were not stored, if the others were.
+    /// The number of lines or points that a partial write rejected.
     pub fn rejected_lines(&self) -> Option<u64> {
         match self {
             HttpError::Write(

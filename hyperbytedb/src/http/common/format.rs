@@ -44,7 +44,7 @@ impl ResponseFormat {
             };
             Some((format, parse_weight(parameters)))
         });
-        // The first of those with the highest weight.
+        // Picks the highest weight; on a tie, the first media type wins.
         let preferred = supported.reduce(|best, next| if next.1 > best.1 { next } else { best });
         preferred.map_or(ResponseFormat::Json { pretty }, |(format, _)| format)
     }

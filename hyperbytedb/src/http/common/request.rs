@@ -33,7 +33,7 @@ pub struct HttpRequest {
     pub identity: Identity,
     /// The request id in logs.
     pub id: Option<RequestId>,
-    /// An authenticated peer has already accepted this data.
+    /// True if an authenticated peer has already accepted this data.
     pub replicated: bool,
     body: Bytes,
     max_decompressed_bytes: usize,
@@ -42,7 +42,7 @@ pub struct HttpRequest {
 }
 
 impl HttpRequest {
-    /// Splits an [`Admission`] request into its parts. Its body may have at most `max_decompressed_bytes` bytes after
+    /// Splits an admitted request into its parts. Its body may have at most `max_decompressed_bytes` bytes after
     /// decompression.
     pub fn new(request: Request<Bytes>, max_decompressed_bytes: usize) -> Self {
         let (mut head, body) = request.into_parts();
@@ -84,7 +84,8 @@ impl HttpRequest {
         self.decompress_if(is_compressed).await
     }
 
-    /// Like [`HttpRequest::decompressed_body`], but also recognizes gzip by its content, because browsers send files as they are.
+    /// Like [`HttpRequest::decompressed_body`], but also detects gzip by its magic bytes, because browsers upload
+    /// compressed files without a `Content-Encoding`.
     ///
     /// # Errors
     /// Like [`HttpRequest::decompressed_body`].
@@ -128,7 +129,7 @@ fn is_gzip(headers: &HeaderMap) -> Result<bool, HttpError> {
     Ok(is_gzip)
 }
 
-/// Parameters by name. Those of the form body precede those of the URL, and the first non-empty value of a name counts.
+/// Parameters by name. Those of the form body precede those of the URL, and the first non-empty value of a name wins.
 #[derive(Debug, Clone, Default)]
 pub struct RequestParameters(Vec<(String, String)>);
 

@@ -1,4 +1,4 @@
-//! Responses and their bodies, either whole or in chunks.
+//! Responses and their bodies, either complete or streamed in chunks.
 
 use std::convert::Infallible;
 use std::pin::Pin;

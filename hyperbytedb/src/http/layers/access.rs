@@ -30,14 +30,14 @@ pub struct HttpGate {
     pub engine: Arc<Engine>,
     /// `None` for a standalone node.
     pub cluster: Option<Arc<Cluster>>,
-    /// The criteria for trusted nodes.
+    /// The criteria by which peers are authenticated.
     pub peers: PeerAuth,
     pub exposed: PublicRoutes,
     pub statistics: Arc<Statistics>,
 }
 
-/// The users that may access a path. Unknown paths require a user, too, so that anonymous clients cannot probe for
-/// routes.
+/// The access level that a path requires. Unknown paths require a user, too, so that anonymous clients cannot probe
+/// for routes.
 fn required_access(path: &str, method: &Method, exposed: PublicRoutes) -> RouteAccess {
     if method == Method::OPTIONS {
         return RouteAccess::Public;
@@ -87,7 +87,7 @@ impl HttpGate {
 
 impl HttpGate {
     /// Identifies the user of a request. A node without an admin may have been wiped, restored or just started. It
-    /// therefore asks the cluster whether there is one, because otherwise a stranger could create an admin for all
+    /// therefore checks whether the cluster has one, because otherwise a stranger could create an admin for all
     /// nodes.
     async fn identify_user(&self, request: &Parts) -> Result<Identity, HttpError> {
         if let Some(cluster) = self.cluster.as_ref().filter(|_| self.users.is_enabled()) {
@@ -113,7 +113,7 @@ impl HttpGate {
     }
 }
 
-/// Even without authentication, the name of this user marks the copies of a migration.
+/// Returns true for the user that marks the forwarded writes of a migration, even if authentication is off.
 fn is_copy_user(request: &Parts) -> bool {
     request.headers.contains_key(AUTHORIZATION)
         && matches!(Credentials::from_request(request), Ok(Credentials::Password { user, .. }) if user == COPY_USER)

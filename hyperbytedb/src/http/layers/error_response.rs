@@ -33,9 +33,9 @@ pub struct HandleError<S> {
     inner: S,
 }
 
-/// Returns true if the client requested formatted JSON.
+/// Returns true if the client requested indented JSON.
 fn requests_pretty(uri: &Uri) -> bool {
-    // If the query string exceeds 64 KiB, it is empty here. Such clients do not ask for formatted JSON.
+    // If the query string exceeds 64 KiB, it is empty here. Such clients do not request indented JSON.
     let query = uri.query().unwrap_or_default();
     url::form_urlencoded::parse(query.as_bytes())
         .any(|(name, value)| name == "pretty" && value == "true")
@@ -51,7 +51,7 @@ where
     type Future = FinishFuture<S::Future, ErrorContext>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // The call returns the same error again, and then there is a request to respond to.
+        // Errors are ignored here: `call` returns the same error again, and has a request to respond to.
         self.inner.poll_ready(context).map(|_| Ok(()))
     }
 

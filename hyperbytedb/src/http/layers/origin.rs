@@ -1,4 +1,4 @@
-//! Connects the check of web origins to the routes and users of this node.
+//! Connects the web origin check to the routes and users of this node.
 
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use crate::http::common::format::ResponseFormat;
 use crate::http::common::response::{HttpResponse, ResponseBody};
 use crate::http::route_table::{self, RouteAction};
 
-/// Exempts the console's page from the check, and all routes of a node that credentials protect.
+/// Exempts the console page from the origin check, and exempts all routes if the node is protected by credentials.
 pub struct HttpOriginGuard {
     engine: Arc<Engine>,
-    /// Authentication is on, and the operator has not restricted the origins in addition.
+    /// True if authentication is on and the operator has not also restricted the origins.
     relies_on_credentials: bool,
 }
 

@@ -102,7 +102,8 @@ fn to_param_value(value: &Value) -> ParamValue {
     }
 }
 
-/// Finds the first error in a JSON text, with Go's message, and the numbers among the values of the outermost object.
+/// Scans a JSON text for its first syntax error, reported with Go's message. Also collects the numbers that are values
+/// of the outermost object.
 struct JsonScanner<'a> {
     rest: &'a str,
     numbers: Vec<&'a str>,
@@ -308,7 +309,7 @@ fn invalid_character(character: char, context: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Texts, and the messages of InfluxDB 1.6.7 for them.
+    /// The expected messages are those of InfluxDB 1.6.7.
     #[test]
     fn syntax_errors_match_go_messages() {
         let cases = [

@@ -54,7 +54,7 @@ fn ready_message(engine: &Engine, mirror: &MirrorStatus) -> String {
     }
 }
 
-/// The data that this node has lost. It can still serve and store everything else.
+/// Describes the data that this node has lost, if any. The node can still serve and store everything else.
 fn data_loss_message(engine: &Engine) -> Option<String> {
     if let Some(copy_path) = engine.corrupt_wal_copy() {
         return Some(format!(

@@ -17,7 +17,7 @@ use crate::http::common::response::{HttpResponse, no_content, respond};
 use crate::http::common::target::RequestTarget;
 
 /// Stores the samples of a remote write. NaN and infinite values are skipped, because an error would make Prometheus
-/// repeat the request for ever.
+/// repeat the request forever.
 ///
 /// # Errors
 /// When the database does not exist or the body is invalid.
@@ -79,7 +79,7 @@ fn detect_version(headers: &HeaderMap) -> Result<RemoteWriteVersion, HttpError> 
     }
 }
 
-/// The response to version 2, which contains the numbers of stored samples. Senders drop the rest and
+/// The response to a version 2 write, with the counts of stored samples. Senders drop whatever was not stored and
 /// continue.
 fn v2_response(samples: usize, histograms: &[String]) -> HttpResponse {
     let mut response = match histograms {
@@ -105,10 +105,10 @@ fn v2_response(samples: usize, histograms: &[String]) -> HttpResponse {
     response
 }
 
-/// The target of a remote write.
+/// Validates the head of a remote write and returns its target.
 ///
 /// # Errors
-/// When a check fails that does not need the body.
+/// When one of the checks that need no body fails.
 pub fn check_write(
     parameters: &RequestParameters,
     identity: &Identity,
@@ -117,7 +117,7 @@ pub fn check_write(
     RequestTarget::from_db_params(parameters)?.authorize_write(identity, engine)
 }
 
-/// The source of a remote read.
+/// Validates the head of a remote read and returns its target.
 ///
 /// # Errors
 /// Like [`check_write`].
@@ -130,7 +130,7 @@ pub fn check_read(
     Ok(target)
 }
 
-/// Answers a remote read.
+/// Serves a remote read.
 ///
 /// # Errors
 /// When the database does not exist, the body is invalid, or a query fails.

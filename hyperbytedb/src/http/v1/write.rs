@@ -36,17 +36,17 @@ pub async fn handle(
     store(service, request, validated).await
 }
 
-/// The target of an InfluxDB 1.x request, and the unit of its times.
+/// Validates the head of an InfluxDB 1.x write, and returns its target, precision and consistency level.
 ///
 /// # Errors
-/// When a check fails that does not need the body.
+/// When one of the checks that need no body fails.
 pub fn check(
     parameters: &RequestParameters,
     identity: &Identity,
     engine: &Engine,
 ) -> Result<(RequestTarget, Precision, ConsistencyLevel), HttpError> {
     let target = RequestTarget::from_db_params(parameters)?;
-    // The engine decides where copies may go.
+    // The engine decides where the forwarded writes of a migration may go.
     let target = if is_copy(identity) {
         target
     } else {
@@ -92,7 +92,7 @@ pub fn check_v2(
     Ok((target, precision, consistency))
 }
 
-/// Returns true if the server that is being migrated forwards the write.
+/// Returns true if the write was forwarded by the server that is being migrated.
 fn is_copy(identity: &Identity) -> bool {
     identity.name() == Some(COPY_USER)
 }

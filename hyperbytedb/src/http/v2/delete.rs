@@ -69,10 +69,10 @@ pub async fn handle(
     Ok(response)
 }
 
-/// The target of a request.
+/// Validates the head of a delete request and returns its target.
 ///
 /// # Errors
-/// When a check fails that does not need the body.
+/// When one of the checks that need no body fails.
 pub fn check(
     parameters: &RequestParameters,
     identity: &Identity,
@@ -82,7 +82,7 @@ pub fn check(
         HttpError::Bucket(text) => HttpError::DeleteTarget(format!("bucket: {text}")),
         other => other,
     })?;
-    // First, so that users without the privilege cannot find out whether a database or policy exists.
+    // Checked first, so that users without the privilege cannot find out whether a database or policy exists.
     may_write(identity, &target.database)?;
     check_target(&target, engine)?;
     Ok(target)

@@ -1,4 +1,4 @@
-//! Decides the next step towards a cluster. Pure.
+//! Pure logic that decides the next step in bootstrapping or joining a cluster.
 
 use proto::config::SeedSet;
 use proto::v1::RaftPhase;
@@ -26,29 +26,29 @@ pub struct FormationView<'a> {
     pub is_rejoining: bool,
     /// Whether this node has databases from before it was in a cluster.
     pub has_schema: bool,
-    /// Whether all peers were contacted and all that responded know whether they have databases, or the wait for that
-    /// is over.
+    /// Whether all peers were contacted and each one that responded has reported whether it has databases, or the
+    /// wait for that has timed out.
     pub has_contacted_all: bool,
-    /// Whether founding needs all nodes of the seed set, not only a majority.
+    /// Whether bootstrapping needs all nodes of the seed set, not only a majority.
     pub requires_all_seeds: bool,
     pub peers: Vec<PeerView>,
-    /// Milliseconds for which this node and a majority have been founding together.
+    /// Milliseconds for which this node and a majority have been ready to bootstrap.
     pub ready_ms: u64,
-    /// Milliseconds for which this node has been founding while others had a cluster.
+    /// Milliseconds for which this node has been bootstrapping while others already had a cluster.
     pub excluded_ms: u64,
     /// Milliseconds for which this node has been rejoining while no peer had a cluster.
     pub rejoin_wait_ms: u64,
 }
 
-/// The next step.
+/// The next step of cluster formation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FormationStep {
     Wait,
     /// Take a random identity and wait to be added.
     Join,
-    /// Take the founding identity.
+    /// Take the founding identity, which is derived from this node's address.
     Bootstrap,
-    /// Found a cluster with the schema of this node and add the others.
+    /// Bootstrap a cluster with the schema of this node and add the others.
     BootstrapStandalone,
     /// Initialize Raft with all addresses of the seed set.
     Initialize,
@@ -62,10 +62,10 @@ pub enum FormationStep {
 const INITIALIZE_STAGGER_MS: u64 = 5000;
 /// Milliseconds after which an unused founding identity is discarded.
 const EXCLUDED_TIMEOUT_MS: u64 = 15_000;
-/// Time for nodes that were stopped together to run again, in milliseconds.
+/// The time allowed for nodes that were stopped together to come back, in milliseconds.
 const REJOIN_TIMEOUT_MS: u64 = 15_000;
 
-/// The next step.
+/// Decides the next step of cluster formation.
 #[must_use]
 pub fn next_step(view: &FormationView<'_>) -> FormationStep {
     let has_cluster = |peer: &PeerView| matches!(peer.phase, RaftPhase::Begun | RaftPhase::Formed);
@@ -79,7 +79,7 @@ pub fn next_step(view: &FormationView<'_>) -> FormationStep {
     }
 }
 
-/// A node that belonged to a cluster never founds another one. It waits for the remaining members.
+/// A node that belonged to a cluster never bootstraps another one. It waits for the remaining members.
 fn plan_rejoin(view: &FormationView<'_>) -> FormationStep {
     if view.has_contacted_all && view.rejoin_wait_ms >= REJOIN_TIMEOUT_MS {
         FormationStep::Blocked(vec![
@@ -101,7 +101,7 @@ fn required_founders(view: &FormationView<'_>) -> usize {
     }
 }
 
-/// Whether a majority of the seed set would found a cluster with this node.
+/// Whether a majority of the seed set would bootstrap a cluster with this node.
 fn has_majority(view: &FormationView<'_>) -> bool {
     let hash = view.seeds.hash();
     let agrees = |peer: &&PeerView| {
@@ -116,7 +116,7 @@ fn has_majority(view: &FormationView<'_>) -> bool {
 }
 
 fn plan_bootstrap(view: &FormationView<'_>) -> FormationStep {
-    // A peer with a schema founds the cluster and adds this node.
+    // A peer with a schema bootstraps the cluster and adds this node.
     if !view.has_contacted_all || view.peers.iter().any(|peer| peer.has_schema) {
         return FormationStep::Wait;
     }
@@ -127,7 +127,7 @@ fn plan_bootstrap(view: &FormationView<'_>) -> FormationStep {
     }
 }
 
-/// Only one node may bring its schema into a new cluster. Nodes that join later receive the schema of the cluster and
+/// Only one node may contribute its schema to a new cluster. Nodes that join later receive the cluster's schema and
 /// would lose their own.
 fn plan_standalone_bootstrap(view: &FormationView<'_>) -> FormationStep {
     let remedy = "export the data you need, and start this node with empty directories";
@@ -155,7 +155,7 @@ fn plan_standalone_bootstrap(view: &FormationView<'_>) -> FormationStep {
     }
 }
 
-/// Reports the peers whose seed set differs, because they prevent founding.
+/// Reports the peers whose seed set differs, because they prevent the bootstrap.
 fn report_seed_mismatch(view: &FormationView<'_>) -> FormationStep {
     let hash = view.seeds.hash();
     let differing: Vec<_> = view
@@ -203,7 +203,7 @@ fn describe_seed_mismatch(view: &FormationView<'_>, peer: &PeerView) -> String {
     )
 }
 
-/// All nodes that are founding the cluster, including this one, sorted.
+/// All nodes that are bootstrapping the cluster, including this one, sorted.
 fn founders<'a>(view: &'a FormationView<'_>) -> Vec<&'a str> {
     let hash = view.seeds.hash();
     let founding = view.peers.iter().filter(|peer| peer.founding_hash == hash);
@@ -214,7 +214,7 @@ fn founders<'a>(view: &'a FormationView<'_>) -> Vec<&'a str> {
     addresses
 }
 
-/// Whether enough nodes are founding for one of them to initialize Raft.
+/// Whether enough nodes are bootstrapping for one of them to initialize Raft.
 #[must_use]
 pub fn is_ready(view: &FormationView<'_>) -> bool {
     founders(view).len() >= required_founders(view)
@@ -382,7 +382,7 @@ mod tests {
             with_schema(&[peer("a", Formed)]),
             FormationStep::Blocked(_)
         ));
-        // An empty node waits for the node with a schema instead of founding a cluster without it.
+        // An empty node waits for the node with a schema instead of bootstrapping a cluster without it.
         let peers = [other_peer.clone(), peer("c", Undecided)];
         assert_eq!(
             next_step(&view(&seeds, Undecided, &peers)),

@@ -1,4 +1,4 @@
-//! Founds a cluster with the schema of one node: a node that ran alone before, or the last remaining member.
+//! Bootstraps a cluster with the schema of one node: a node that ran alone before, or the last remaining member.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,8 +19,8 @@ use crate::schema::propose::new_request_id;
 /// Makes this node the only member of a new cluster with the schema of its database. The Raft log begins after that
 /// schema, so other nodes receive it as a snapshot when they join. Log indexes continue, so none is used twice.
 ///
-/// Raft refuses to initialize a member whose state machine is not empty. Therefore this function writes the log that
-/// such a member would have.
+/// Raft refuses to initialize a member whose state machine is not empty, so this function writes the Raft log that such
+/// a member would have.
 ///
 /// # Errors
 /// When the database does not respond, or Raft's directory cannot be written.
@@ -38,7 +38,7 @@ pub async fn bootstrap(
     };
     let vote = raft_log.vote()?.unwrap_or_default();
     let term = applied.leader_id.term.max(vote.leader_id.term) + 1;
-    // The identity is discarded first: with an identity but without the log, this node would have forgotten its votes.
+    // Discard the identity first: if it outlived the Raft log, this node would have forgotten its votes.
     RaftIdentity::discard(directory).map_err(|error| error.to_string())?;
     let member = RaftNode {
         addr: node.address().to_string(),
@@ -52,7 +52,7 @@ pub async fn bootstrap(
             replaces: state.cluster_id,
         })),
     };
-    // The cluster id comes before the membership. A node that knows the members then also refuses those of the old
+    // The cluster id precedes the membership, so that a node that knows the new members also rejects those of the old
     // cluster.
     let payloads = [
         EntryPayload::Normal(Proposal {

@@ -1,4 +1,4 @@
-//! Carries out the steps towards a cluster.
+//! The task that carries out the steps of cluster formation.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -68,7 +68,7 @@ pub fn founding_id(address: &str) -> u64 {
     fingerprint(address)
 }
 
-/// Brings this node into a cluster. Returns only on error.
+/// Bootstraps or joins a cluster. Returns only on error.
 ///
 /// # Errors
 /// When the identity or the Raft log cannot be used.
@@ -92,7 +92,7 @@ pub async fn run(node: Arc<Node>, directory: PathBuf, raft_log: LogStore) -> Res
         start_initial_sync(&node).await;
     }
     if let Some(identity) = &identity {
-        // Published first, because other nodes might otherwise found a new cluster in the meantime.
+        // Published first, because other nodes might otherwise bootstrap a new cluster in the meantime.
         publish_phase(
             &node,
             Some(identity),
@@ -155,7 +155,7 @@ pub async fn run(node: Arc<Node>, directory: PathBuf, raft_log: LogStore) -> Res
 /// Marks the database as incomplete before it applies any schema change.
 async fn start_initial_sync(node: &Node) {
     while let Err(error) = node.database.set_syncing(true).await {
-        tracing::warn!(%error, "cannot tell the database to wait for an initial sync");
+        tracing::warn!(%error, "cannot mark the database as needing an initial sync");
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     refresh_state(node).await;
@@ -186,7 +186,7 @@ fn current_phase(
     })
 }
 
-/// Publishes the phase of this node for its introduction.
+/// Publishes this node's phase, which its heartbeats report.
 fn publish_phase(
     node: &Node,
     identity: Option<&RaftIdentity>,
@@ -240,7 +240,7 @@ fn build_view(node: &Node, phase: RaftPhase, is_rejoining: bool) -> FormationVie
 }
 
 fn discard_identity(directory: &std::path::Path, raft_log: &LogStore) -> Result<(), String> {
-    // The identity is discarded first: with an identity but without the log, this node would have forgotten its votes.
+    // Discard the identity first: if it outlived the Raft log, this node would have forgotten its votes.
     RaftIdentity::discard(directory).map_err(|error| error.to_string())?;
     raft_log.clear()
 }

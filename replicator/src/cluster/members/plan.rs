@@ -1,4 +1,4 @@
-//! Decides the next membership change. Pure.
+//! Pure logic that decides the next membership change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ pub struct MembershipView {
     pub allowed: BTreeSet<String>,
     /// Addresses that were removed.
     pub removed: BTreeSet<String>,
-    /// Whether this leader founded the cluster, and long enough ago to have heard from all running founders.
+    /// Whether this leader bootstrapped the cluster, long enough ago that all running founders have sent a heartbeat.
     pub may_drop_founders: bool,
 }
 
@@ -48,14 +48,14 @@ pub enum MembershipStep {
         raft_id: u64,
         address: String,
     },
-    /// The leader is to be removed, so another node must lead first.
+    /// The leader is being removed, so it must hand over leadership first.
     HandOver,
 }
 
 /// The number of entries that a learner may lack when it becomes a voter.
 const MAX_PROMOTION_LAG: u64 = 100;
 
-/// The next step.
+/// Decides the next membership change.
 #[must_use]
 pub fn next_step(view: &MembershipView) -> MembershipStep {
     if !view.is_committed {

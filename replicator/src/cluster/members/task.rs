@@ -31,7 +31,7 @@ const MIN_HANDOVER_INTERVAL: Duration = Duration::from_secs(10);
 /// Time after which all running founders have sent a heartbeat.
 const FOUNDER_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-/// Changes the members while this node leads. Never returns.
+/// Changes the members while this node is the leader. Never returns.
 pub async fn run(node: Arc<Node>) {
     let mut leader_since: Option<Instant> = None;
     let mut seen_raft_ids: BTreeSet<u64> = BTreeSet::new();
@@ -77,7 +77,7 @@ pub async fn run(node: Arc<Node>) {
         .await;
         match result {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!("cannot change the members: {error}"),
+            Ok(Err(error)) => tracing::warn!("cannot change the cluster membership: {error}"),
             Err(_) => tracing::warn!("the membership change timed out; checking again"),
         }
     }
@@ -86,7 +86,7 @@ pub async fn run(node: Arc<Node>) {
 /// The reason why another node should lead, if there is one.
 fn handover_reason(node: &Node, database_downtime: Duration) -> Option<String> {
     if node.is_draining.load(Ordering::Relaxed) {
-        // The handover is repeated, because the node that was asked before may not have been elected.
+        // The handover is repeated, because the previously chosen node may not have been elected.
         return Some("this node is being drained".to_string());
     }
     let offset = node.directory.cluster_offset_ms();
@@ -292,7 +292,7 @@ impl Drop for HandoverGuard {
     }
 }
 
-/// Asks another voter to lead and waits until one does.
+/// Requests that another voter take over leadership, and waits until one does.
 pub async fn hand_over(node: &Arc<Node>) {
     let raft = node.raft.handle.borrow().clone();
     let _guard = raft.map(HandoverGuard::new);

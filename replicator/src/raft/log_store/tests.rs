@@ -12,7 +12,7 @@ use super::*;
 use crate::raft::disk::{KeyValue, MemoryDisk};
 use crate::raft::types::{ProposalOutcome, RaftNode};
 
-/// An in-memory state machine with only what the tests check.
+/// An in-memory state machine with only the state that the tests check.
 #[derive(Debug, Default, Clone)]
 struct MemoryStateMachine {
     applied: Option<LogId<u64>>,

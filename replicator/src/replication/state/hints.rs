@@ -10,7 +10,7 @@ use super::{
 
 impl ReplicationQueue {
     /// The next step for a peer, from the frames that were read for [`PipelineStep::ReadHints`]. Returns
-    /// [`PipelineStep::Wait`] if the queue has changed since, or if there were no frames. Call again at once then.
+    /// [`PipelineStep::Wait`] if the queue has changed since, or if there were no frames. In that case, retry at once.
     pub fn next_step_from_hints(
         &mut self,
         peer: &str,
@@ -38,7 +38,7 @@ impl ReplicationQueue {
             batch.push(frame.position, frame.entry);
         }
         if batch.frames.is_empty() {
-            // Only entries of other nodes lie in this range. The hint log may have grown since.
+            // This range contains only entries of other nodes. The hint log may have grown since.
             cursor.scanned_through = cursor.scanned_through.max(through);
         }
         batch.into_step()
@@ -83,7 +83,7 @@ impl ReplicationQueue {
         batch
     }
 
-    /// The frames that follow a range.
+    /// The batch that extends the hint log upwards.
     fn hint_batch_after(&self, hinted: HintRange, max_bytes: usize) -> Option<HintBatch> {
         let mut batch = HintBatch {
             range: hinted,
@@ -101,7 +101,7 @@ impl ReplicationQueue {
         (!batch.frames.is_empty()).then_some(batch)
     }
 
-    /// The frames between a lower start and a range.
+    /// The batch that extends the hint log downwards to `from`.
     fn hint_batch_before(&self, from: u64, hinted: HintRange) -> HintBatch {
         let items = self.ring.range(first_above(&self.ring, from)..);
         let earlier_items = items.take_while(|item| item.through <= hinted.from);

@@ -11,7 +11,7 @@ use crate::hints::{HintStore, MemoryHintStore};
 const WAL_ID: LogId = LogId(7);
 const PEERS: [&str; 3] = ["a", "b", "c"];
 
-/// A peer's database: the entries that it has stored, and the gaps that it was told about.
+/// A peer's database: the entries that it has stored, and the gaps that were reported to it.
 #[derive(Debug, Default, Clone)]
 struct ModelPeer {
     watermark: u64,
@@ -20,7 +20,7 @@ struct ModelPeer {
 }
 
 impl ModelPeer {
-    /// Applies a batch as the protocol requires. The error is the watermark.
+    /// Applies a batch as the protocol requires. On rejection, the error is the peer's watermark.
     fn apply(&mut self, batch: &EntryBatch) -> Result<u64, u64> {
         if batch.after > self.watermark {
             if !batch.declares_gap {
@@ -47,7 +47,7 @@ enum Action {
     Tick(u16),
     /// A pipeline reads hints, and other steps run before it uses them.
     ReadHints(usize),
-    /// The peer, and the fate of the request: 1 loses the request, 2 loses the response, others succeed.
+    /// Sends to a peer. The second value is the outcome: 1 loses the request, 2 loses the response, others succeed.
     Send(usize, u8),
     WriteHints(bool),
     TruncateHints,
@@ -77,7 +77,7 @@ struct QueueModel {
     limits: QueueLimits,
     queue: ReplicationQueue,
     store: MemoryHintStore,
-    /// All own positions that the WAL has ever had.
+    /// The positions of all local entries ever written to the WAL.
     local_positions: Vec<u64>,
     last_position: u64,
     truncated: u64,

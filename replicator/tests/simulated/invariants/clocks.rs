@@ -8,19 +8,19 @@ use replicator::clock::{NodeClock, SystemClock};
 
 /// The number of bits in a version below its milliseconds.
 const VERSION_BITS: u32 = 22;
-/// Milliseconds by which versions may differ from the time: the bound within which wall clocks count, and the latency
-/// of a message.
+/// Maximum difference between a version and the true time, in milliseconds: the allowed clock skew plus the message
+/// latency.
 const MAX_DRIFT_MS: u64 = 12_000;
-/// Time for which wrong clocks are remembered.
+/// How long a clock change can still affect cluster time.
 const SKEW_MEMORY: Duration = Duration::from_secs(20);
 
-/// The known state of all clocks.
+/// Tracks clock changes and checks versions against the true time.
 #[derive(Default)]
 pub struct ClockChecker {
     /// The node whose clock was changed last, and the time of the change.
     last_change: Mutex<Option<(usize, Duration)>>,
     has_wrong_clock: AtomicBool,
-    /// Two clocks were wrong at the same time, or a node started with a wrong one. Then nobody can tell the right time.
+    /// Set if two clocks were wrong at once, or a node started with a wrong one. The correct time is then unknowable.
     is_uncertain: AtomicBool,
     violation: Mutex<Option<String>>,
 }

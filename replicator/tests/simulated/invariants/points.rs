@@ -1,4 +1,4 @@
-//! All nodes have the same points, and these follow from the writes that were acknowledged to clients.
+//! All nodes have the same points, and they match the writes that were acknowledged to clients.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +47,7 @@ pub fn difference(machines: &[Machine]) -> Option<String> {
     None
 }
 
-/// Fails if all nodes lack a value, or show a deleted one.
+/// Panics if the converged nodes lack an acknowledged value or have a deleted one.
 pub fn check(machines: &[Machine], history: &History) {
     let deletes = history.observer.deletes.lock();
     let mut winners: BTreeMap<PointKey, VersionedValue> = BTreeMap::new();

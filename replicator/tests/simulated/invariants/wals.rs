@@ -1,4 +1,4 @@
-//! Checks the positions of WALs: no watermark goes back, and no entry is truncated that a peer lacks.
+//! Checks WAL positions: watermarks never decrease, and no entry is truncated while a peer lacks it.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +26,8 @@ impl WatermarkChecker {
     }
 }
 
-/// Checks that every node has stored all entries up to its watermarks. This holds only while nothing else brings
-/// entries.
+/// Checks that every node has stored all entries up to its watermarks. This holds only while replication is the sole
+/// source of entries.
 pub fn check_stored(machines: &[Machine]) {
     for (receiver, origin) in machines
         .iter()

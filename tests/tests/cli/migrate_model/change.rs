@@ -52,7 +52,7 @@ pub struct Delete {
     pub time: Option<Range<i64>>,
 }
 
-/// Durations in hours; a `duration` of 0 keeps points for ever.
+/// Durations in hours; a `duration` of 0 keeps points forever.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Policy {
     pub duration: u64,

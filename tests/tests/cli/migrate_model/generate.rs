@@ -1,4 +1,4 @@
-//! Random changes. There are few names and times, so that the changes on both servers meet often.
+//! Random changes. There are few names and times, so that the changes on the two servers often collide.
 
 use process_tests::random::SplitMixRng;
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use crate::migrate_model::change::{
 use crate::migrate_model::state::Schema;
 
 pub const DAY: i64 = 86_400_000_000_000;
-/// A Monday, on which a shard of a week begins.
+/// A Monday, which is when a weekly shard begins.
 pub const MONDAY: i64 = 1_704_067_200_000_000_000;
 
 pub const DATABASES: [&str; 3] = ["d0", "d1", "d2"];
@@ -18,7 +18,7 @@ pub const FIELDS: [&str; 4] = ["f", "i", "b", "s"];
 const POLICIES: [&str; 2] = [AUTOGEN, "archive"];
 const MEASUREMENTS: [&str; 2] = ["cpu", "disk io"];
 const HOSTS: [&str; 2] = ["a", "b"];
-/// Both ends of a shard, and times in three weeks.
+/// Time offsets that span three weeks and include both ends of a shard.
 const TIMES: [i64; 6] = [0, 1, DAY, 7 * DAY - 1, 7 * DAY, 15 * DAY];
 /// In hours, and so long that no point expires.
 const DURATIONS: [u64; 4] = [0, 700_000, 800_000, 900_000];
@@ -26,7 +26,7 @@ const DURATIONS: [u64; 4] = [0, 700_000, 800_000, 900_000];
 #[derive(Debug)]
 pub struct Generator {
     pub random: SplitMixRng,
-    /// Makes values and passwords unique, so that each one names the change that it stems from.
+    /// Makes values and passwords unique, so that each one identifies the change that produced it.
     serial: u32,
 }
 
@@ -51,7 +51,7 @@ impl Generator {
         self.serial
     }
 
-    /// A new value of the type that the field's name stands for.
+    /// A new value whose type depends on the field's name.
     pub fn value(&mut self, field: &str) -> Value {
         let serial = self.next_serial();
         match field {

@@ -1,10 +1,10 @@
 //! The oracle: the state that follows from a list of acknowledged changes.
 //!
-//! The rule of a migration is that the result is the old server's final state with the changes of the node's clients
-//! applied on top. So the ledger applies one list after the other, and knows nothing of runs, copies or crashes.
+//! A migration must end in the old server's final state, with the changes made by the node's clients applied on top.
+//! So the ledger applies one list after the other, and ignores migration runs, shadow copies and crashes.
 //!
 //! A client's change can refer to a database or policy that the old server has dropped since. Such an object stays if
-//! it holds points of clients. The rule leaves open which settings it has then, and whether it stays while it is empty;
+//! it holds points written by clients. Its settings are then unspecified, as is whether it stays while it is empty;
 //! the ledger accepts any outcome there.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,9 +23,9 @@ pub struct Ledger {
 struct Database {
     /// False if it exists only because a client's change refers to it.
     is_required: bool,
-    /// `None` if the rule leaves it open.
+    /// `None` if it is unspecified.
     default_policy: Option<String>,
-    /// Without settings if a policy exists only because a client's change refers to it.
+    /// The settings are `None` if a policy exists only because a client's change refers to it.
     policies: BTreeMap<String, Option<Policy>>,
 }
 
@@ -64,7 +64,7 @@ impl Ledger {
     fn create_database(&mut self, name: &str, existed: bool) {
         let is_required = (self.databases.get(name)).is_some_and(|database| database.is_required);
         if !existed && !is_required {
-            // A run has dropped it, with everything that clients had set for it.
+            // A migration run dropped the database, along with everything that clients had set for it.
             self.drop_database(name);
         }
         let database = self.databases.entry(name.to_string()).or_default();
@@ -158,8 +158,8 @@ impl Ledger {
         .concat()
     }
 
-    /// Takes from `actual` whatever the rule leaves open. If an object is missing that must stay for its points, the
-    /// comparison of values shows that.
+    /// Copies from `actual` whatever is unspecified. If an object that must stay because it holds points is missing,
+    /// the comparison of values detects that.
     fn expected_schema(&self, actual: &Schema) -> Schema {
         let mut expected = Schema::default();
         for (name, database) in &self.databases {

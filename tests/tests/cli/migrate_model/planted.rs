@@ -1,7 +1,7 @@
 //! One round of 20 faults, planted after a complete migration. `migrate verify` must name each one and fail.
 //!
-//! Each fault in the data has a database of its own, and file corruption is undone after its check, so that no fault
-//! can stand in for another.
+//! Each data fault has its own database, and file corruption is undone after it is checked, so that one fault cannot
+//! mask another.
 
 use std::fs;
 use std::io::Read;
@@ -46,7 +46,7 @@ enum FaultAction {
     Remove(Extent),
 }
 
-/// The faults in the data, with the words by which `verify` reports them.
+/// The data faults, each with the phrase that `verify` must report for it.
 const FAULT_KINDS: [(Side, FaultAction, &str); 11] = {
     use Extent::{Point, Series, Shard};
     use FaultAction::{Add, ChangeValue, Remove};
@@ -70,7 +70,7 @@ const FAULT_KINDS: [(Side, FaultAction, &str); 11] = {
 struct Fault {
     database: String,
     change: String,
-    /// The start of each line about it: the shard, and the series and field if it has only one.
+    /// The prefix of each reported line: the shard, then the series and field if only one is affected.
     subject: String,
     expected_phrase: &'static str,
 }
@@ -235,7 +235,7 @@ impl Round {
         }
     }
 
-    /// Expects `verify` to name the shard of an archive that it cannot read, or the file.
+    /// Expects `verify` to name an unreadable archive, by its shard or its file name.
     fn verify_archive(&mut self, fault: &str, archive: &Path) {
         let name = archive.file_name().unwrap().to_str().unwrap();
         // The name is TIME.sID.tar.gz.
@@ -254,7 +254,7 @@ impl Round {
     fn flip_bit(&mut self, backup: &Path) {
         let (archive, original) = self.random_archive(backup);
         let (bit, corrupted) = loop {
-            // Headers and checksums are a small part of the file, so they get a share of their own.
+            // Headers and checksums are a small part of the file, so they are picked more often.
             let bits = original.len() * 8;
             let bit = match self.generator.random.below(6) {
                 0 => self.generator.random.below(32 * 8),
@@ -263,7 +263,7 @@ impl Round {
             };
             let mut corrupted = original.clone();
             corrupted[bit / 8] ^= 1 << (bit % 8);
-            // Some bits change nothing, such as those of the time in the header.
+            // Some bits change nothing, such as the timestamp in the header.
             if gunzip(&corrupted) != gunzip(&original) {
                 break (bit, corrupted);
             }
@@ -292,7 +292,7 @@ impl Round {
     }
 }
 
-/// The delete of a point, or of its series or everything in its shard.
+/// Builds the delete of a point, of its series within its shard, or of its whole shard.
 fn removal(database: &str, point: &Point, extent: Extent) -> Delete {
     let shard_start = point.time - (point.time - MONDAY) % WEEK;
     Delete {
@@ -306,7 +306,7 @@ fn removal(database: &str, point: &Point, extent: Extent) -> Delete {
     }
 }
 
-/// The smallest change of a value.
+/// Changes a value by the smallest possible amount.
 fn minimally_changed(value: &Value) -> Value {
     match value {
         Value::Bool(flag) => json!(!flag),

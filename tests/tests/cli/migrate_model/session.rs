@@ -23,7 +23,7 @@ pub struct Session<'a> {
 }
 
 impl Session<'_> {
-    /// Repeats the request while a cluster has no leader. All changes of the model are idempotent.
+    /// Retries the request while a cluster has no leader. All changes of the model are idempotent.
     fn post(&self, target: &str, body: &str) -> Reply {
         let Login { user, password } = self.login;
         let target = format!("{target}&u={user}&p={password}");

@@ -1,4 +1,4 @@
-//! What a server shows to an admin.
+//! The state of a server, as an admin can query it.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::migrate_model::change::{Policy, READ, Series, ValueKey, WRITE};
 use crate::migrate_model::session::{Session, rows, text};
 
 pub type Values = BTreeMap<ValueKey, Value>;
-/// Privileges by database, without those that allow nothing.
+/// Privileges by database, omitting databases with no privileges.
 pub type Grants = BTreeMap<String, u8>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct User {
 }
 
 impl Schema {
-    /// Fails if the schema changes meanwhile so that a statement is refused.
+    /// Fails if the schema changes during the read and makes a statement fail.
     pub fn try_read(session: Session) -> Result<Self, String> {
         let all_rows = |statement: &str| -> Result<Vec<Value>, String> {
             let series = session.try_query("", statement)?;

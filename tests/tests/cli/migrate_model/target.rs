@@ -15,7 +15,7 @@ pub const ADMIN: Login = Login {
 
 #[derive(Debug)]
 pub struct Target {
-    /// A single node is a cluster's only member with clustering turned off, which keeps its address over restarts.
+    /// A single node runs as a one-member cluster with clustering off, so that it keeps its address across restarts.
     cluster: Cluster,
     pub has_auth: bool,
 }
@@ -44,7 +44,7 @@ impl Target {
         &self.cluster.nodes[node].address
     }
 
-    /// The indexes of the nodes that run.
+    /// The indexes of the running nodes.
     pub fn running(&self) -> Vec<usize> {
         let nodes = &self.cluster.nodes;
         let indexes = 0..nodes.len();
@@ -86,7 +86,7 @@ impl Target {
         self.wait_ready();
     }
 
-    /// Starts the nodes that do not run.
+    /// Starts the stopped nodes.
     pub fn start_all(&mut self) {
         self.start_processes();
         self.wait_ready();
@@ -103,8 +103,8 @@ impl Target {
         }
     }
 
-    /// Waits until each running node completes a schema change, which needs a leader and queues behind earlier changes,
-    /// and answers a query, which it refuses while it is syncing.
+    /// Waits until each running node completes a schema change and serves a query. The change needs a leader and queues
+    /// behind earlier changes; the query is refused during initial sync.
     pub fn wait_ready(&self) {
         let no_change = format!("GRANT ALL PRIVILEGES TO {}", ADMIN.user);
         for node in self.running() {
@@ -112,7 +112,7 @@ impl Target {
             wait::until(&no_change, RECOVERY_TIMEOUT, || {
                 session.try_query("", &no_change).ok()
             });
-            // Only status 503 matters, on which the session waits; the database need not exist yet.
+            // The session retries on status 503, and nothing else matters: the database need not exist yet.
             let _response = session.try_query("live", "SELECT count(i) FROM events");
         }
     }
@@ -127,7 +127,7 @@ impl Target {
 
     /// A command whose `url_option` names the node, with the admin's credentials if they are needed.
     pub fn command(&self, node: usize, arguments: &[&str], url_option: &str) -> Command {
-        // One working directory for all commands, so that equal names of state files mean the same file.
+        // All commands share one working directory, so that a state file name always refers to the same file.
         let mut command = self.cluster.nodes[0].sandbox.command(arguments);
         command.args([url_option, self.cluster.client(node).url()]);
         if self.has_auth {

@@ -60,7 +60,7 @@ fn backfill_keeps_complete_results_of_partly_expired_intervals() {
     let today = now.expect("a time after 1970").as_secs() as i64 * SECOND / DAY * DAY;
     let lines = (48..240).map(|hours| format!("m v=1 {}", today - hours * HOUR));
     client.write("d", &lines.collect::<Vec<_>>().join("\n"));
-    // Files expire by days, so the offset leaves a part of an interval.
+    // Files expire a whole day at a time, so the offset leaves a partial interval.
     let grouping = "GROUP BY time(1d, 7h) fill(none)";
     client.run(&format!(
         "CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT sum(v) INTO d.autogen.o FROM m {grouping} END"
@@ -94,14 +94,14 @@ fn backfill_keeps_complete_results_of_partly_expired_intervals() {
         backfill["error"].to_string().contains("delete them first"),
         "{backfill}"
     );
-    // Intervals without a result are computed from the points that there are.
+    // Intervals without a result are computed from the remaining points.
     let _deleted = client.query("d", "DELETE FROM o");
     client.run("BACKFILL CONTINUOUS QUERY q ON d");
     wait_for(client, "q", "finished");
     assert_eq!(results(client), partial);
 }
 
-/// The response to statements of a user whose password is `x`.
+/// Runs statements as a user whose password is `x`, and returns the response.
 fn run_as(client: &Client, user: &str, statements: &str) -> String {
     let target = format!("/query?db=d&u={user}&p=x&q={}", encode(statements));
     client
@@ -144,7 +144,7 @@ fn backfill_requires_privileges_of_its_query() {
         let other = if needed == "READ" { "WRITE" } else { "READ" };
         assert_succeeds("root", &format!("GRANT {other} ON payroll TO guest"));
         let backfill = format!("BACKFILL CONTINUOUS QUERY {name} ON d");
-        // Texts that differ in case count as the same query.
+        // Definitions that differ only in case count as the same query.
         let recreate = create(name, "BACKFILL", databases).replace("payroll", "PAYROLL");
         for statement in [&backfill, &format!("KILL BACKFILL {name} ON d"), &recreate] {
             let response = run_as(client, "guest", statement);

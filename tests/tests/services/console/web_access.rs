@@ -1,4 +1,4 @@
-//! What web pages and read-only requests may do. `console/tests/browser/origins.mjs` tries the same with a real browser.
+//! What web pages and read-only requests may do. `console/tests/browser/origins.mjs` tests the same in a real browser.
 
 use process_tests::client::encode;
 use process_tests::{Client, Reply, Sandbox};

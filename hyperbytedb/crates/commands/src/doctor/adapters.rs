@@ -28,7 +28,7 @@ impl HttpServer {
     /// Prepares a connection, which the first request opens.
     ///
     /// # Errors
-    /// When this process lacks resources for it, or a password file cannot be read.
+    /// When the async runtime cannot be created, or a password file cannot be read.
     pub fn new(connection: &Connection) -> Result<Self, ConnectionError> {
         Ok(Self {
             session: connection.session()?,
@@ -104,7 +104,7 @@ impl TerminalEnvironment {
     /// With `needs_cleanup`, Ctrl-C stops the comparison instead of killing the process.
     ///
     /// # Errors
-    /// When this process lacks resources for it.
+    /// When the async runtime cannot be created.
     pub fn new(needs_cleanup: bool) -> Result<Self, CommandError> {
         let is_stopped = Arc::new(AtomicBool::new(false));
         if needs_cleanup {

@@ -20,7 +20,7 @@ use url::Url;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of search results in one response.
 const PAGE_SIZE: usize = 1000;
-/// Grafana 12 answers a request for a dashboard of schema v2 with status 406 and a path that starts like this.
+/// Grafana 12 rejects a request for a schema v2 dashboard with status 406, and names a path with this prefix.
 const RESOURCE_API: &str = "/apis/dashboard.grafana.app/";
 
 struct GrafanaClient {
@@ -52,7 +52,7 @@ impl GrafanaRejection {
 /// not return are recorded as skipped.
 ///
 /// # Errors
-/// When Grafana does not answer, or does not list its dashboards.
+/// When Grafana does not respond, or does not list its dashboards.
 pub fn fetch_dashboards(url: &Url, token_file: Option<&Path>) -> Result<Dashboards, CommandError> {
     let mut grafana = GrafanaClient::connect(url, token_file)?;
     let mut dashboards = Dashboards::default();
@@ -141,7 +141,7 @@ impl GrafanaClient {
         }
     }
 
-    /// The outer error means that Grafana does not answer.
+    /// The outer error means that Grafana does not respond.
     fn get(&mut self, path: &str) -> Result<Result<Vec<u8>, GrafanaRejection>, ConnectionError> {
         let response = self.session.send_with_headers(
             Method::GET,

@@ -1,6 +1,6 @@
-//! `hyperbytedb export --parquet`: a copy for programs that do not know HyperbyteDB.
+//! `hyperbytedb export --parquet`: exports Parquet files that other programs can read.
 //!
-//! The copy has a file for each measurement and day. An export
+//! The exported copy has one file for each measurement and day. Each run
 //!
 //! 1. records which points of the copy may have expired in the node; these are never removed;
 //! 2. downloads the days whose points have changed or are gone, and those whose columns no longer fit the measurement's
@@ -41,7 +41,7 @@ use crate::store::FileStore;
 /// The number of files after which the state is written, so that an interrupted export can resume there.
 const CHECKPOINT_FILES: usize = 256;
 
-/// Days to download by key, with the state of their points; empty if it is unknown.
+/// The days to download by key, each with a fingerprint of its points (empty if unknown).
 type Downloads = BTreeMap<String, (DayFile, String)>;
 
 /// One run of the command.
@@ -134,7 +134,7 @@ impl ExportCommand {
         listing: &NodeListing,
         file: &DayFile,
     ) -> Result<Option<i64>, CommandError> {
-        // Nodes of earlier versions cannot tell.
+        // Nodes of earlier versions do not report it.
         if listing.expired_before.is_none() {
             return Ok(None);
         }
@@ -144,7 +144,7 @@ impl ExportCommand {
         Ok(by_policy.get(&file.policy).copied())
     }
 
-    /// Returns true if a part of a file's day lies between `--start` and `--end`, which the node has validated.
+    /// Returns true if any part of a file's day falls between `--start` and `--end`, which the node has validated.
     fn selects_day(&self, file: &DayFile) -> bool {
         let nanoseconds = |text: &Option<String>| {
             let time = DateTime::parse_from_rfc3339(text.as_ref()?).ok()?;
@@ -175,7 +175,7 @@ impl<'a> ExportRun<'a> {
             let keys = store.list(directory)?.into_keys();
             files.extend(keys.filter_map(|key| DayFile::from_key(&key).map(|file| (key, file))));
         }
-        // Days whose files were removed are downloaded again, as far as the node has them.
+        // Days whose files were removed are downloaded again, if the node still has them.
         state.retain(|key| {
             files.contains_key(key) || !directories.iter().any(|name| key.starts_with(name))
         });
@@ -216,7 +216,7 @@ impl<'a> ExportRun<'a> {
         })
     }
 
-    /// Decides on the selected files whose days the node does not list. Returns those that may have deleted points.
+    /// Handles selected files whose days the node does not list. Returns those whose points may have been deleted.
     fn plan_unlisted_days(&mut self, is_listed: impl Fn(&str) -> bool) -> Downloads {
         let mut downloads = Downloads::new();
         let is_listing_complete = self.export.start.is_none() && self.export.end.is_none();
@@ -231,7 +231,7 @@ impl<'a> ExportRun<'a> {
             } else if self.state.days.contains_key(key) {
                 downloads.insert(key.clone(), (file.clone(), String::new()));
             } else if is_listing_complete && self.state.expired_before(key).is_none() {
-                // The state was lost, and with it what became of these points.
+                // The state was lost, so it is unknown whether these points expired or were deleted.
                 self.state.record_expiry(file, i64::MAX);
                 self.retained.insert(key.clone());
             }
@@ -273,7 +273,7 @@ impl<'a> ExportRun<'a> {
             .contains_key(&file.measurement_directory())
     }
 
-    /// The columns of a file that the node writes now for the measurement in a directory.
+    /// The columns that the node would export now for the measurement in a directory.
     fn current_columns(&self, directory: &str) -> Vec<ExportColumn> {
         let time = ExportColumn::time(match self.export.timestamps.as_str() {
             "ns" => TimeUnit::Nanosecond,
@@ -348,8 +348,8 @@ impl<'a> ExportRun<'a> {
         Ok(())
     }
 
-    /// Replaces a file by the node's points and its own expired ones, or removes it if there are none. Returns true if
-    /// the node has points of the day.
+    /// Replaces a file with the node's points plus the file's expired points, or removes it if there are none. Returns
+    /// true if the node has points for that day.
     fn download(
         &mut self,
         session: &mut HttpSession,

@@ -30,7 +30,7 @@ pub struct BucketReport {
     /// Files that are not in the manifest, because they were just uploaded or will be deleted.
     others: usize,
     other_bytes: u64,
-    /// True if the bucket keeps deleted files as older versions; `None` if the service does not say.
+    /// True if the bucket keeps deleted files as older versions; `None` if the service does not report it.
     keeps_versions: Option<bool>,
 }
 

@@ -102,7 +102,7 @@ fn render_part(part: &Value, inner: &str) -> String {
     }
 }
 
-/// A quoted name, its cast outside of the quotation marks.
+/// Quotes a name, leaving any cast outside the quotes.
 fn quote_name(text: &str) -> String {
     let casts = ["::tag", "::field"];
     let cast = casts
@@ -115,7 +115,7 @@ fn quote_name(text: &str) -> String {
     }
 }
 
-/// A condition on a tag, after `AND` or `OR` unless its index is 0.
+/// Renders a tag condition, prefixed with `AND` or `OR` unless it is the first.
 pub fn render_condition((index, tag): (usize, &Value)) -> String {
     let value = string_member(tag, "value");
     let is_regex = value.len() > 1 && value.starts_with('/') && value.ends_with('/');

@@ -1,4 +1,4 @@
-//! The queries of a panel or an annotation, sorted by whether they go to InfluxDB.
+//! The queries of a panel or an annotation, classified by whether they go to InfluxDB.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub struct Panel {
 #[derive(Debug, Default)]
 pub struct DataSources(BTreeMap<String, String>);
 
-/// What a query is, judged by its data source and its text.
+/// The kind of a query, determined from its data source and its text.
 pub enum TargetKind {
     InfluxQl(String),
     /// The query and the reason.
@@ -89,7 +89,7 @@ impl DataSources {
             string_member(target, "query"),
             string_member(target, "rawSql"),
         );
-        // A target keeps the members of editors that it no longer uses.
+        // A target retains JSON members from editor modes that it no longer uses.
         let is_flux = query.contains("|>") || query.trim_start().starts_with("import \"");
         let uses_builder = match target["rawQuery"].as_bool() {
             Some(is_raw) => !is_raw,

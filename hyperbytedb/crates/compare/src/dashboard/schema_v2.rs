@@ -9,7 +9,7 @@ use super::{array_member, string_member};
 /// What the rows, tabs and grid items of a layout add to the elements.
 #[derive(Default)]
 struct Layout<'a> {
-    /// By the name of an element, the variables by which it or its rows and tabs repeat.
+    /// For each element name, the variables by which the element or its enclosing rows and tabs repeat.
     repeats: BTreeMap<&'a str, Vec<&'a str>>,
     variables: Vec<&'a Value>,
 }
@@ -36,7 +36,7 @@ pub fn to_classic(spec: &Value) -> Value {
 }
 
 impl<'a> Layout<'a> {
-    /// The JSON parser limits the depth.
+    /// Visits a node recursively. The JSON parser limits the depth.
     fn visit(&mut self, node: &'a Value, outer_repeats: &[&'a str]) {
         let spec = &node["spec"];
         let mut repeats = outer_repeats.to_vec();
@@ -77,7 +77,7 @@ fn target(owner: &Value) -> Map<String, Value> {
 
 fn data_source(owner: &Value) -> Value {
     let query = &owner["query"];
-    // In v2alpha1 the kind of a query is its plugin, and the data source stands next to it.
+    // In v2alpha1 the kind of a query is its plugin, and the data source is a sibling member.
     match (query["kind"].as_str(), owner.get("datasource")) {
         (Some("DataQuery"), _) => json!({ "type": query["group"] }),
         (_, Some(reference)) => reference.clone(),

@@ -19,7 +19,7 @@ static REFERENCE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\$(\w+)|\[\[(\w+)(?::(\w+))?\]\]|\$\{(\w[^:}]*)(?::([^}]+))?\}")
         .expect("the pattern is valid")
 });
-/// A regular expression of InfluxQL, together with the operator or keyword that tells it from a division.
+/// A regular expression of InfluxQL, together with the operator or keyword that distinguishes it from a division.
 static REGEX_LITERAL: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(?i)(?:[=!]~|\bfrom|\bselect|\bby|[.,(])\s*/(?:\\.|[^/\\\n])+/")
         .expect("the pattern is valid")
@@ -54,7 +54,7 @@ pub(super) struct Selection {
 pub struct VariableScope {
     /// A variable without a value fails only the queries that use it.
     variables: BTreeMap<String, Result<Selection, InterpolationError>>,
-    /// Grafana's own variables. Those of the dashboard take precedence, which matters for `$interval`.
+    /// Grafana's built-in variables. Those of the dashboard take precedence, which matters for `$interval`.
     built_in: BTreeMap<&'static str, Selection>,
     /// In milliseconds.
     range_ms: i64,
@@ -239,7 +239,7 @@ impl VariableScope {
             _ if name.starts_with("__") || matched.starts_with("${") => {
                 return Err(InterpolationError::Undefined(name.to_string()));
             }
-            // Grafana leaves it too, and it may be plain text, as in `AS "$USD"`.
+            // Grafana also leaves it unchanged, since it may be plain text, as in `AS "$USD"`.
             _ => return Ok(matched.to_string()),
         };
         let format = reference.get(3).or(reference.get(5));

@@ -14,7 +14,7 @@ use crate::skipped::SkippedInput;
 const ALL: &str = "$__all";
 /// The prefix of the saved value that stands for an automatic interval.
 const AUTO: &str = "$__auto";
-/// The number of options that "All" selects.
+/// The maximum number of options that "All" selects.
 const MAX_ALL_OPTIONS: usize = 100;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -239,7 +239,7 @@ fn scalar(value: &Value) -> Option<String> {
 }
 
 fn csv_options(csv: &str) -> Vec<VariableOption> {
-    // A backslash protects a comma; NUL stands in for it while the list is split.
+    // A backslash escapes a comma; NUL stands in for it while the list is split.
     let protected = csv.replace("\\,", "\0");
     let entries = protected.split(',').filter(|entry| !entry.is_empty());
     let option = |entry: &str| {

@@ -45,7 +45,7 @@ fn to_json(value: Packed) -> Option<Value> {
     })
 }
 
-/// Seconds and nanoseconds, big endian, as nanoseconds.
+/// Converts big-endian seconds and nanoseconds to nanoseconds.
 fn parse_time(bytes: &[u8]) -> Option<i64> {
     let (seconds, nanoseconds) = bytes.split_first_chunk::<8>()?;
     let nanoseconds = i32::from_be_bytes(nanoseconds.try_into().ok()?);

@@ -15,10 +15,10 @@ use crate::verdict::{Verdict, compare};
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How many times a check that found a difference is retried.
 const MAX_RETRIES: usize = 2;
-/// The maximum total size of the replies that are retained for retries.
+/// The maximum total size of the responses that are retained for retries.
 const MAX_RETAINED_BYTES: usize = 64 << 20;
 
-/// A request that both servers get.
+/// A request that is sent to both servers.
 #[derive(Debug, Clone)]
 pub struct QueryCheck {
     pub stage: Stage,
@@ -27,7 +27,7 @@ pub struct QueryCheck {
     pub request: Request,
     /// The consequence if the responses differ.
     pub impact: String,
-    /// The advice for that case.
+    /// The advice to print if the responses differ.
     pub advice: String,
     pub expectation: Expectation,
 }
@@ -45,7 +45,7 @@ pub struct Finding {
     #[serde(rename = "meaning")]
     pub impact: String,
     pub advice: String,
-    /// The times of the replies in milliseconds.
+    /// The response times in milliseconds.
     pub old_ms: Option<f64>,
     pub new_ms: Option<f64>,
 }
@@ -167,7 +167,7 @@ impl Examination<'_> {
         request.retained_since = self.schema.retained_since(&database, &text, self.cutoff);
     }
 
-    /// Sends the request to both servers once. Also returns the old server's reply.
+    /// Sends the request to both servers once. Also returns the old server's response.
     pub(super) fn run_check(
         &mut self,
         check: &QueryCheck,

@@ -1,4 +1,4 @@
-//! Examines the requests of clients. Their writes go to a database of their own on both servers.
+//! Replays the requests of known clients. Their writes go to a scratch database on both servers.
 
 use influxql::quote_ident;
 

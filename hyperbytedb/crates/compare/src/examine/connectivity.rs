@@ -9,7 +9,7 @@ use super::{Examination, ExamineError, Side, Stage};
 use crate::report::ServerVersions;
 use crate::request::{Reply, Request};
 
-/// The header `Date` has whole seconds, and a request takes a while.
+/// Allows for request latency and for the one-second resolution of the `Date` header.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(2);
 
 impl Examination<'_> {

@@ -26,11 +26,11 @@ const RANGES: [(&str, i64); 3] = [
 #[derive(Default)]
 struct DashboardPlan {
     title: String,
-    /// For queries whose measurement does not decide it.
+    /// The default for queries whose measurement does not identify a single database.
     database: String,
     checks: Vec<QueryCheck>,
     skipped: Vec<SkippedInput>,
-    /// The names and texts of the queries so far. One that does not depend on the time range counts once.
+    /// The names and texts of the queries added so far, so that a query without a time range is sent only once.
     seen: HashSet<(String, String)>,
     /// The results of the variables' queries, by their text.
     options: HashMap<String, Vec<String>>,
@@ -207,7 +207,7 @@ fn databases_for<'a>(schema: &'a Schema, text: &str) -> Vec<&'a str> {
         .collect()
 }
 
-/// The database that can answer most queries of a dashboard, judged with the saved values of its variables.
+/// The database that can serve the most queries of a dashboard, based on the saved values of its variables.
 fn main_database(schema: &Schema, dashboard: &Dashboard, panels: &[Panel], end: i64) -> String {
     let mut scope = dashboard.scope(end - RANGES[0].1, end);
     for variable in &dashboard.variables {

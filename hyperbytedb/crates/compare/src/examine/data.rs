@@ -1,4 +1,4 @@
-//! Whether the new server has the same points: counts by hour and by series, the first and the last one.
+//! Checks that the new server has the same points, by comparing counts per hour and series, and first and last points.
 
 use influxql::quote_ident;
 

@@ -1,5 +1,5 @@
-//! Decides whether a pair of responses is evidence. Two equal errors or two empty results are equal responses, but they
-//! do not show that a query works on the new server.
+//! Decides whether a pair of responses proves anything. Two equal errors or two empty results match, but they do not
+//! show that a query works on the new server.
 
 use serde_json::Value;
 
@@ -85,7 +85,7 @@ fn is_error_text_difference(difference: &Difference) -> bool {
 /// The verdict for a server that rejected doctor's own user. Its reason is the same for all queries, so that the report
 /// shows one problem.
 pub fn access_denied(side: Side, status: u16, message: &str) -> Option<Verdict> {
-    // Both servers also answer 403 to requests that nobody may send, such as Flux.
+    // Both servers also return 403 for requests that nobody may send, such as Flux.
     let is_denied = status == 401 || status == 403 && message.contains("authoriz");
     let option = match side {
         Side::Old => "--from-user",
@@ -93,7 +93,7 @@ pub fn access_denied(side: Side, status: u16, message: &str) -> Option<Verdict> 
     };
     is_denied.then(|| {
         Verdict::Refused(format!(
-            "the {side} server denied access; name an administrator with {option}"
+            "the {side} server denied access; specify an admin user with {option}"
         ))
     })
 }

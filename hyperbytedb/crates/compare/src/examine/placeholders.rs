@@ -50,7 +50,7 @@ impl Examination<'_> {
         Ok(None)
     }
 
-    /// The tag with the most values, and one of them, so that groups and filters have something to tell apart.
+    /// The tag with the most values, and one of them, so that grouping and filtering affect the result.
     fn pick_tag(
         &mut self,
         side: Side,

@@ -1,4 +1,4 @@
-//! Whether `SHOW SERIES` differs only by the series of other retention policies.
+//! Checks whether `SHOW SERIES` differs only by the series of other retention policies.
 //!
 //! With the tsi1 index, InfluxDB lists the series of the default policy unless the statement names one. With the
 //! in-memory index it lists those of all policies, as HyperbyteDB does. Excusing every additional series would hide real
@@ -26,7 +26,7 @@ impl Examination<'_> {
         let Ok(new) = self.servers.send(Side::New, &narrowed)? else {
             return Ok(None);
         };
-        // The original request, because a rule excuses missing series when a statement names a policy.
+        // Compares using the original request, because a rule excuses missing series when a statement names a policy.
         let mut rules = match compare(request, old, &new) {
             Verdict::Same => Vec::new(),
             Verdict::Harmless(rules) => rules,

@@ -1,4 +1,4 @@
-//! Databases, retention policies, users and privileges, compared as sets: the new server may have more.
+//! Compares databases, retention policies, users and privileges as sets. The new server may have additional ones.
 
 use std::collections::BTreeMap;
 
@@ -145,7 +145,7 @@ impl DatabaseSchema {
     }
 }
 
-/// A list that both servers have.
+/// A `SHOW` statement whose rows are compared between the servers.
 #[derive(Clone, Copy)]
 struct SchemaListing<'a> {
     name: &'a str,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{Environment, ExamineError, ExamineOptions, RequestFailure, Server};
 use crate::request::{Reply, Request};
 
-/// After this many consecutive requests without a reply, a server must respond to a ping or is unreachable.
+/// After this many consecutive requests without a response, the server is pinged to check that it is reachable.
 const MAX_CONSECUTIVE_FAILURES: u32 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

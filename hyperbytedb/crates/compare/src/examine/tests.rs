@@ -13,7 +13,7 @@ const NOW: i64 = 1_700_000_000_000_000_000;
 
 type ReplyMutation = dyn FnMut(&Request, &mut Reply);
 
-/// A server with one database. `mutate` injects faults into its replies.
+/// A server with one database. `mutate` injects faults into its responses.
 struct MockServer {
     requests: Vec<Request>,
     mutate: Box<ReplyMutation>,

@@ -208,7 +208,7 @@ fn truncated(text: &str, max_chars: usize) -> String {
     }
 }
 
-/// Names and statements may have several lines.
+/// Collapses each run of whitespace to one space, because names and statements may span several lines.
 pub fn collapse_whitespace(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }

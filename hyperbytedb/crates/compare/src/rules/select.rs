@@ -286,7 +286,7 @@ fn calls_any(exchange: &Exchange, difference: &Difference, names: &[&str]) -> bo
     })
 }
 
-/// Returns true if a group may have several series.
+/// Returns true if a group may contain several series.
 fn merges_series(select: &SelectStatement) -> bool {
     !select
         .dimensions
@@ -294,7 +294,7 @@ fn merges_series(select: &SelectStatement) -> bool {
         .any(|dimension| matches!(dimension, Expr::Wildcard(_)))
 }
 
-/// Returns true for a function that depends on the order of raw points, not the results of another function.
+/// Returns true for an order-dependent function that is applied to raw points, not to the result of another function.
 fn is_order_dependent(expr: &Expr) -> bool {
     match expr {
         Expr::Call { name, args } => {
@@ -334,7 +334,7 @@ fn time_bucket_args(select: &SelectStatement) -> Option<&[Expr]> {
         })
 }
 
-/// Returns true if the clocks of the statement's time zone change in the bucket of the row, or next to it.
+/// Returns true if the statement's time zone has a clock change in or next to the row's time bucket.
 fn is_at_clock_change(exchange: &Exchange, difference: &Difference, has_offset: bool) -> bool {
     let Some(time) = to_nanoseconds(exchange, &difference.row_key) else {
         return false;

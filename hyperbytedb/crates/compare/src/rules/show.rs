@@ -7,7 +7,7 @@ use super::HarmlessRule;
 use crate::difference::{Difference, DifferenceKind};
 use crate::verdict::Exchange;
 
-/// A single pair of responses cannot show this; `examine/policies.rs` proves it with a second query.
+/// A single pair of responses cannot reveal this difference; `examine/policies.rs` verifies it with a second query.
 pub const SERIES_OF_OTHER_POLICIES: HarmlessRule = HarmlessRule {
     id: "series-of-other-policies",
     description: "SHOW SERIES lists the series of all retention policies; with tsi1, InfluxDB lists only those of the default one.",

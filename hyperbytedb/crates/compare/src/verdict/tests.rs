@@ -122,7 +122,7 @@ fn equal_timestamps_are_ordered_only_by_strings() {
         differences("SELECT h, v FROM m", &old, &new)[0].0,
         DifferenceKind::RowOrder
     );
-    // The lists of SHOW have an order.
+    // The row order of SHOW results matters.
     let old = points(&["name"], json!([["a"], ["b"]]));
     let new = points(&["name"], json!([["b"], ["a"]]));
     assert_eq!(
@@ -171,7 +171,7 @@ fn rules_match_only_documented_differences() {
         Some("points-of-one-time")
     );
     assert_eq!(rule("SELECT v FROM m", &first, &second), None);
-    // 2^64 / 4 apart.
+    // The values differ by 2^64 / 4.
     let (first, second) = (
         rows(json!([[1, -4.611_686_018_427_388e18]])),
         rows(json!([[1, 0.0]])),
@@ -246,7 +246,7 @@ fn any_cell() -> impl Strategy<Value = Value> {
     ]
 }
 
-/// Series with rows of any length, many with the same first cell.
+/// Generates series with rows of any length, many of which share their first cell.
 fn any_series() -> impl Strategy<Value = Value> {
     let rows = prop::collection::vec(prop::collection::vec(any_cell(), 0..4), 0..8);
     let columns = prop::collection::vec(prop_oneof!["time", "[a-c]"], 0..4);

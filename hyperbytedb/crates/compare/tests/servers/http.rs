@@ -1,4 +1,4 @@
-//! Real servers behind the traits of an examination.
+//! Implements the `Server` and `Environment` traits with real HTTP servers and the system clock.
 
 use std::io::Cursor;
 use std::thread;

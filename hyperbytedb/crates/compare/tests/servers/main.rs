@@ -56,7 +56,7 @@ fn write_test_data(client: &Client) {
     client.write("telegraf", &lines);
 }
 
-/// A dashboard as the editor saves it: a panel for each function and kind of fill.
+/// A dashboard in the format of Grafana's editor. Its number selects the function and the fill option of its panel.
 fn dashboard(number: usize) -> String {
     let functions = ["mean", "max", "sum", "last", "count", "median", "stddev"];
     let fills = ["null", "none", "0", "previous", "linear"];

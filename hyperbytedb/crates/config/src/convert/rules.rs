@@ -12,7 +12,7 @@ pub enum ConversionRule {
     MapsTo(&'static str, ValueConversion),
     /// The key has no effect, whatever its value, for this reason.
     Ignored(&'static str),
-    /// The key has no equivalent, which is reported unless it has this value.
+    /// The key has no equivalent. It is reported unless it has this value.
     UnsupportedUnless(&'static str),
 }
 
@@ -36,18 +36,19 @@ pub enum ValueConversion {
     Milliseconds,
     /// Milliseconds. InfluxDB's 0 (no limit) keeps our default.
     TimeoutMs,
-    /// An interval between fsyncs; 0: each write is synced.
+    /// The interval between fsyncs. 0 syncs every write.
     FsyncDelay,
-    /// `json` or something else.
+    /// `json` is kept; any other format becomes `text`.
     LogFormat,
 }
 
-const OWN_DIRECTORIES: &str = "HyperbyteDB has directories of its own; `hyperbytedb migrate` copies InfluxDB's data into them";
+const OWN_DIRECTORIES: &str =
+    "HyperbyteDB uses its own directories; `hyperbytedb migrate` copies InfluxDB's data into them";
 const AUTOMATIC: &str = "this is automatic";
 const SEE_DEBUG_LOG: &str = "logging.level = \"debug\" logs each request";
 const SEE_METRICS: &str = "use GET /metrics or SHOW STATS";
 
-/// All keys of the default files of 1.0 to 1.13; `*` stands for those of a section that are not named.
+/// The rules for all keys in the default files of InfluxDB 1.0 to 1.13. `*` matches any other key of its section.
 pub const RULES: &[(&str, &str, ConversionRule)] = &[
     (
         "",

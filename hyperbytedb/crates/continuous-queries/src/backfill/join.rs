@@ -8,7 +8,7 @@ use influxql::ast::{Expr, Fill, SelectStatement, Source};
 
 use crate::schedule::Schedule;
 
-/// The functions whose value depends on the points of one interval alone.
+/// The functions whose result depends only on the points of one interval.
 const AGGREGATES: &[&str] = &[
     "bottom",
     "count",
@@ -27,8 +27,8 @@ const AGGREGATES: &[&str] = &[
     "top",
 ];
 
-/// Returns true if the statement with `fill(none)` over many intervals writes the same points as the runs of the query,
-/// which compute few intervals each.
+/// Returns true if one statement with `fill(none)` over many intervals writes the same points as the query's scheduled
+/// runs, each of which computes only a few intervals.
 #[must_use]
 pub fn can_join(select: &SelectStatement, schedule: &Schedule) -> bool {
     let limits = [select.limit, select.offset, select.slimit, select.soffset];
@@ -41,25 +41,25 @@ pub fn can_join(select: &SelectStatement, schedule: &Schedule) -> bool {
             || !schedule.covers_earlier_intervals() && has_one_field(select))
 }
 
-/// Returns true for a function whose value depends on other intervals, too.
+/// Returns true for a function whose result also depends on other intervals.
 fn reads_other_intervals(expr: &Expr) -> bool {
     let is_per_interval = |name: &str| AGGREGATES.contains(&name) || MATH_FUNCTIONS.contains(&name);
     matches!(expr, Expr::Call { name, .. } if !is_per_interval(name))
 }
 
-/// Returns true if intervals without points can have values that are written.
+/// Returns true if the statement can write values for intervals without points.
 fn fills_empty_intervals(select: &SelectStatement) -> bool {
     let is_count = |expr: &Expr| matches!(expr, Expr::Call { name, .. } if name == "count");
     match select.fill {
         Fill::None => false,
-        // A count of nothing is 0. All other values are null, which is not written.
+        // An empty interval has a count of 0. All other functions return null, which is not written.
         Fill::Null => select.fields.iter().any(|field| field.expr.any(is_count)),
         Fill::Number(_) | Fill::Previous | Fill::Linear => true,
     }
 }
 
-/// Returns true if all values come from the same field. A run over one interval then finds this field in every series
-/// that it sees, and has nothing to fill.
+/// Returns true if the statement reads only one field. In a run over one interval, every series in the result then has
+/// that field, so there is nothing to fill.
 fn has_one_field(select: &SelectStatement) -> bool {
     let (mut names, mut has_others) = (BTreeSet::new(), false);
     for field in &select.fields {

@@ -15,14 +15,14 @@ use crate::sources::{SourceRetention, SourceTables};
 /// A safety margin for expiry. A step rarely takes longer than this.
 const EXPIRY_MARGIN_NS: i64 = 60_000_000_000;
 
-/// A part of a backfill.
+/// One step of a backfill, ready to execute.
 #[derive(Default)]
 pub struct PreparedStep {
-    /// `None` if nothing is left.
+    /// The time range of the step; `None` if the backfill is complete.
     pub times: Option<Range<i64>>,
     /// Batches are executed in order. The statements of one batch write different points.
     pub batches: Vec<Vec<SelectStatement>>,
-    /// A field has several types, so a function may fail in some intervals and work in others.
+    /// True if a field has several types, so that a function may fail in some intervals and work in others.
     pub has_mixed_types: bool,
     /// Why some intervals of `times` are not computed.
     pub skip_reason: Option<String>,
@@ -46,7 +46,7 @@ pub fn prepare(
         progress.done_ns = range.start;
         (range.start, range.end)
     });
-    // Earlier versions recorded times within intervals.
+    // Earlier versions recorded progress times that are not aligned to intervals.
     let remaining = schedule.interval_start(progress.done_ns)..schedule.interval_start(end);
     let retention = SourceRetention::new(definition, engine);
     // Points that expire while a step runs would be rejected.
@@ -60,7 +60,7 @@ pub fn prepare(
     };
     let intact_from = schedule.first_complete_from(retention.expired_before);
     let (computed, skip_reason) = if times.start < intact_from {
-        // A result from what is left of an interval must not replace the one from all its points.
+        // A result from a partly expired interval must not replace the one that was computed from all its points.
         times.end = times.end.min(intact_from);
         let tables = target::tables(definition, &sources);
         let empty = target::ranges_without_results(&tables, engine, schedule, times.clone())?;
@@ -79,7 +79,7 @@ pub fn prepare(
     let parts = computed
         .into_iter()
         .flat_map(|times| sources.split_by_types(schedule, times));
-    // Conditions with now() must mean the same in all steps.
+    // now() in a condition must have the same value in all steps.
     let start_ns = backfill.created.time_ns();
     Ok(PreparedStep {
         batches: build_batches(definition, &times, &parts.collect::<Vec<_>>(), start_ns)?,
@@ -91,7 +91,7 @@ pub fn prepare(
 
 fn retained_results_message(intact_from: i64) -> String {
     format!(
-        "existing results before {} were kept, because points of that time may have expired before the retention \
+        "existing results before {} were kept, because their source points may have expired before the retention \
          policy was lengthened; to compute them again, delete them first",
         rfc3339(intact_from)
     )

@@ -1,4 +1,4 @@
-//! Divides a backfill into steps. These are pure functions of its record and of the existing points.
+//! Divides a backfill into steps. These functions depend only on the backfill's record and the existing points.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -8,19 +8,19 @@ use storage::BackfillRange;
 
 use crate::schedule::Schedule;
 
-/// A step that took less is followed by a larger one.
+/// The step size grows after a step that is faster than this.
 const MIN_STEP_DURATION: Duration = Duration::from_secs(1);
-/// A step that took longer is followed by a smaller one.
+/// The step size shrinks after a step that is slower than this.
 const MAX_STEP_DURATION: Duration = Duration::from_secs(5);
 /// The delay after the first failure of a single interval, which doubles with each further failure.
 const MIN_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(600);
-/// The number of failures of a single interval, about an hour of them, after which a backfill gives up. Renames and the
-/// backfills that read its results wait for it.
+/// A backfill gives up after this many failures of a single interval, which take about an hour. It cannot retry
+/// forever, because renames and dependent backfills wait for it.
 const MAX_FAILURES: u32 = 12;
 
-/// The intervals of a backfill: all that contain a time of its range and have ended. `oldest` is the time of the oldest
-/// point; without one, there is nothing to compute.
+/// The time range of a backfill: all finished intervals that overlap the requested range. `oldest` is the time of the
+/// oldest point; without one, there is nothing to compute.
 #[must_use]
 pub fn intervals(
     schedule: &Schedule,
@@ -57,10 +57,10 @@ pub fn next_step(
     Some(start..schedule.advance(start, count).min(remaining.end))
 }
 
-/// The runs with which the query itself would have computed some intervals.
+/// The time ranges of the scheduled runs that would have computed `times`.
 #[must_use]
 pub fn scheduled_runs(schedule: &Schedule, times: &Range<i64>) -> Vec<Range<i64>> {
-    // Runs that come before the end of an interval are replaced by the one at its end.
+    // Runs before the end of an interval are superseded by the run at its end.
     let is_longer = |every: &Period| every.mean_nanos() > schedule.interval.mean_nanos();
     let schedule = Schedule {
         resample_every: schedule.resample_every.filter(is_longer),
@@ -83,7 +83,7 @@ pub fn scheduled_runs(schedule: &Schedule, times: &Range<i64>) -> Vec<Range<i64>
 /// The size of the steps of one backfill, and when the next one may begin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StepPacing {
-    /// The number of intervals.
+    /// The number of intervals in the next step.
     pub intervals: i64,
     failures: u32,
     retry_at: Option<Instant>,
@@ -182,7 +182,7 @@ mod tests {
             (180, 300)
         );
         assert_eq!(minutes(Some(3 * HOUR), 4 * HOUR, Some(0)), (180, 240));
-        // Nothing lies before the oldest point.
+        // The backfill never starts before the oldest point.
         assert_eq!(minutes(Some(0), now, Some(9 * HOUR)), (540, 600));
         assert_eq!(minutes(None, now, None), (600, 600));
         assert_eq!(minutes(None, 2 * HOUR, Some(5 * HOUR)), (120, 120));
@@ -258,7 +258,7 @@ mod tests {
         assert_eq!(run_hours(None, None), [(4, 5), (5, 6), (6, 7)]);
         assert_eq!(run_hours(Some(MINUTE), None), [(4, 5), (5, 6), (6, 7)]);
         assert_eq!(run_hours(None, Some(2 * HOUR)), [(3, 5), (4, 6), (5, 7)]);
-        // The last run is cut off where the backfill ends.
+        // The last run is truncated at the end of the backfill.
         assert_eq!(run_hours(Some(2 * HOUR), None), [(4, 6), (5, 7)]);
     }
 

@@ -1,4 +1,4 @@
-//! Where the target of a query accepts points, and where it has results already.
+//! Finds the time ranges in which a query's target accepts points, and those in which it already has results.
 
 use std::ops::Range;
 
@@ -9,7 +9,7 @@ use crate::definition::QueryDefinition;
 use crate::schedule::Schedule;
 use crate::sources::{SourceTables, find_policy};
 
-/// The earliest time of points that the target of the query accepts at `now`.
+/// The earliest timestamp that the query's target accepts at `now`.
 #[must_use]
 pub fn writable_since(definition: &QueryDefinition, engine: &Engine, now: i64) -> i64 {
     let since = engine.with_schema(|schema| {
@@ -36,7 +36,7 @@ pub fn tables(definition: &QueryDefinition, sources: &SourceTables) -> Vec<Table
     }
 }
 
-/// The intervals of a time range in which none of the tables has a point. Adjacent ones are joined.
+/// The intervals within `times` in which none of the tables has a point. Adjacent intervals are merged.
 ///
 /// # Errors
 /// When a file cannot be read.

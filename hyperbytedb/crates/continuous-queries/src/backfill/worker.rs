@@ -1,6 +1,6 @@
-//! The worker that computes backfills, one step after the other.
+//! The worker that computes backfills, one step at a time.
 //!
-//! Backfills take turns in rounds. The worker scans all queries once for each round, so the cost of a step does not
+//! Backfills are scheduled round-robin. The worker scans all queries once per round, so the cost of a step does not
 //! depend on the number of backfills.
 
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -22,7 +22,7 @@ use crate::queries::{ContinuousQueryId, FailureCause, QueryRegistry, RunFailure}
 use crate::runner::{QueryRunner, RunOutput, classify_error};
 use crate::worker::ContinuousQuerySettings;
 
-/// The longest time after which a running step notices that its backfill was cancelled.
+/// How often a running step checks whether its backfill was cancelled.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The worker that computes the backfills of continuous queries.
@@ -34,14 +34,14 @@ pub struct BackfillWorker {
     runner: QueryRunner,
     queries: Arc<Mutex<QueryRegistry>>,
     run_interval: Duration,
-    /// By the version of the backfill.
+    /// The pacing of each backfill, keyed by its creation version.
     pacing: HashMap<Version, StepPacing>,
-    /// The queries whose backfills still have their turn in this round.
+    /// The queries whose backfills have not had their turn in this round yet.
     round: VecDeque<(ContinuousQueryId, Arc<QueryDefinition>)>,
     is_idle: bool,
 }
 
-/// A backfill that has its turn.
+/// A backfill and the step that it executes in this round.
 struct BackfillTurn {
     id: ContinuousQueryId,
     backfill: Backfill,
@@ -80,7 +80,7 @@ impl BackfillWorker {
             .is_none_or(|cluster| cluster.is_leader())
     }
 
-    /// Starts a round of the backfills that are neither backing off nor waiting for another.
+    /// Starts a round with the backfills that are neither backing off nor waiting for another backfill.
     fn start_round(&mut self) {
         let mut queries = self.queries.lock();
         queries.update(&self.engine);
@@ -146,7 +146,7 @@ impl BackfillWorker {
         }
     }
 
-    /// Returns when the backfill of a turn is no longer to be computed here.
+    /// Returns when the backfill is no longer running, or this node is no longer the leader.
     async fn wait_until_obsolete(&self, turn: &BackfillTurn) {
         loop {
             sleep(CANCEL_POLL_INTERVAL.min(self.run_interval)).await;
@@ -220,7 +220,7 @@ impl BackfillWorker {
         };
         if let Err(error) = backfills::apply_step(database, query, step, &self.changes) {
             tracing::warn!(database, query, %error, "cannot save the progress of a backfill");
-            // The step is repeated, which gives the same points.
+            // The step will be repeated, which writes the same points again.
             let pacing = self.pacing.entry(backfill.created).or_default();
             while pacing.record_failure(Instant::now()) {}
         }
@@ -241,7 +241,7 @@ impl Worker for BackfillWorker {
             outcome = self.compute(&turn) => outcome,
             () = self.wait_until_obsolete(&turn) => return,
         };
-        // Saving the progress waits for writes, or for the cluster.
+        // Saving the progress blocks on concurrent writes or on the cluster.
         tokio::task::block_in_place(|| self.finish_turn(turn, outcome, start.elapsed()));
     }
 

@@ -20,7 +20,7 @@ fn schedule(interval: i64) -> Schedule {
     }
 }
 
-/// The time range of a run at `now` after a run that was recorded as `last`.
+/// The time range of a run at `now`, given the checkpoint of the previous run.
 fn range_after(schedule: Schedule, last: i64, now: i64) -> Option<Range<i64>> {
     let next = schedule.next_due(last);
     assert!(next <= now, "the run is not due yet");
@@ -197,7 +197,7 @@ fn first_start_from_rounds_up_to_interval() {
     assert_eq!(daily.first_start_from(next - 1), next);
 }
 
-/// Calendar months of a zone, with `RESAMPLE EVERY` and `FOR`.
+/// A schedule of calendar months in a time zone, with optional `RESAMPLE EVERY` and `FOR`.
 fn monthly(months: u32, resample_every: Option<Period>, resample_for: Option<Period>) -> Schedule {
     Schedule {
         interval: Period::Months(months),
@@ -225,7 +225,7 @@ fn months_are_computed_after_they_end() {
     assert_eq!(quarters[1], winter("2024-01")..summer("2024-04"));
     let year = &runs(monthly(12, None, None), "2023-11-05T00:00:00Z", 1)[0];
     assert_eq!(*year, winter("2023-01")..winter("2024-01"));
-    // The last three months, since late points may come.
+    // Recompute the last three months, since points may arrive late.
     let three_months = monthly(1, None, Some(Period::Months(3)));
     let run = &runs(three_months, "2024-04-15T00:00:00Z", 1)[0];
     assert_eq!(*run, winter("2024-02")..summer("2024-05"));
@@ -290,7 +290,7 @@ fn monthly_runs_cover_all_days_of_their_months() {
     );
 }
 
-/// InfluxDB's formula in UTC: the recorded time and the time range of the run at `now` that follows `last`.
+/// InfluxDB's formula, in UTC. Returns the checkpoint and the time range of the run at `now` that follows `last`.
 fn influxdb_run(s: &Schedule, last: i64, now: i64) -> Option<(i64, Range<i64>)> {
     let truncate = |time: i64, length: i64| time - (time - s.offset).rem_euclid(length);
     let interval = s.interval.mean_nanos();

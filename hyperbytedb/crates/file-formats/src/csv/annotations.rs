@@ -25,8 +25,8 @@ pub(super) fn is_annotation(cell: &str) -> bool {
         .any(|annotation| annotation.eq_ignore_ascii_case(name))
 }
 
-/// Returns true for a header cell such as `host|tag`. `time|tag|value` is more likely a header with bars as delimiters,
-/// so only words that are no usual column names count when more parts follow.
+/// Returns true for a header cell such as `host|tag`. `time|tag|value` is more likely a pipe-delimited header, so if
+/// more parts follow, only type names that are unlikely column names count.
 pub(super) fn is_typed_name(cell: &str) -> bool {
     let mut parts = cell.split('|').skip(1);
     let datatype = parts.next().unwrap_or_default().split(':').next();
@@ -45,12 +45,12 @@ pub(super) struct Annotations {
     defaults: Vec<String>,
     /// The columns of `#constant` and `#concat`.
     added_columns: Vec<CsvColumn>,
-    /// How many of them have applied to rows already.
+    /// How many of the added columns have already been applied to rows.
     used_count: usize,
     pub(super) zone: Option<TimeZoneSpec>,
 }
 
-/// What an annotation changes.
+/// The scope of an annotation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum AnnotationScope {
     /// It describes the columns of a new table, whose header follows.
@@ -60,8 +60,8 @@ pub(super) enum AnnotationScope {
 }
 
 impl Annotations {
-    /// Reads an annotation. `is_above_header` is false if the table before it has not ended yet, and `explicit_zone` is the
-    /// time zone from the options. The error is the reason why the annotation is invalid.
+    /// Reads an annotation. `is_above_header` is false if the previous table has not ended yet, and `explicit_zone` is
+    /// the time zone from the options. The error is the reason why the annotation is invalid.
     pub(super) fn read(
         &mut self,
         record: &Record,
@@ -104,7 +104,7 @@ impl Annotations {
         Ok(AnnotationScope::NewTable)
     }
 
-    /// Records that the added columns have applied to a row, so that they end with its table.
+    /// Records that the added columns were applied to a row, so that they are dropped when its table ends.
     pub(super) fn mark_used(&mut self) {
         self.used_count = self.added_columns.len();
     }
@@ -255,8 +255,8 @@ impl Annotations {
     }
 }
 
-/// A point has one time and one measurement. As in InfluxDB, the last such column counts unless one has Flux's name for
-/// it. InfluxDB drops the others; here they are stored as text.
+/// A point has only one time and one measurement. As in InfluxDB, the column with Flux's name for the role wins, or
+/// else the last one. InfluxDB drops the others; here they are stored as text.
 fn keep_single_role(columns: &mut [CsvColumn], role: ColumnRole, flux_name: &str) {
     let has_role = |column: &CsvColumn| column.role == role;
     let flux_index = columns
@@ -347,7 +347,7 @@ fn parse_column_declaration(name: &str, datatype: &str) -> Result<CsvColumn, Str
 }
 
 impl CsvColumn {
-    /// Assigns the role that Flux gives to a name.
+    /// Assigns the role that Flux gives to this column name.
     fn apply_flux_name(&mut self) {
         self.role = match self.name.as_str() {
             _ if self.role == ColumnRole::Skipped => return,

@@ -2,10 +2,10 @@
 
 use super::annotations::{is_annotation, is_typed_name};
 
-/// The kind of a CSV file, which determines where to find the measurement, the tags and the time.
+/// The kind of CSV file, which determines where to find the measurement, the tags and the time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
-    /// From a spreadsheet, a logger or a script. Options assign the columns.
+    /// From a spreadsheet, a logger or a script. The options assign the column roles.
     Plain,
     /// The result of a Flux query, or annotated input for `influx write`.
     Annotated,
@@ -30,7 +30,7 @@ impl Dialect {
                 .map(|cell| cell.trim_matches('"'))
         };
         let has_cell = |name: &str| cells().any(|cell| cell == name);
-        // A line of line protocol may follow a comment, and may contain any of these words. It also contains a `=`.
+        // Line protocol may also follow a comment and contain any of these words, but it always contains a `=`.
         let is_header = !first.contains('=');
         let is_flux = has_cell("_time")
             && (has_cell("_measurement") || has_cell("result") && has_cell("table"));

@@ -1,4 +1,4 @@
-//! Errors of a file or of a row. Their texts name options as on the command line.
+//! Errors that affect a whole file or a single row. Their messages use the command-line names of options.
 
 use std::fmt;
 use std::io;
@@ -116,7 +116,7 @@ pub enum CsvError {
         "the file has the measurements {0:?} and {1:?}, which --measurement would merge; omit --measurement, or use --tags to store the measurement column as a tag"
     )]
     SeveralMeasurements(String, String),
-    #[error("column {column:?}: {cell} can be read as different times; choose with {choices}")]
+    #[error("column {column:?}: {cell} is an ambiguous time; choose its format with {choices}")]
     AmbiguousTime {
         column: String,
         cell: ExampleCell,
@@ -218,7 +218,7 @@ pub enum RowError {
     #[error("the file ends in the middle of this row")]
     Truncated,
     #[error(
-        "text follows a closing quotation mark; a quotation mark inside of a quoted cell must be doubled"
+        "text follows a closing quotation mark; a quotation mark inside a quoted cell must be doubled"
     )]
     StrayQuote,
     #[error("{0}")]

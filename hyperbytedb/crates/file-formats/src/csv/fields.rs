@@ -12,7 +12,7 @@ use super::number::{
 };
 use super::value::{is_boolean, is_nan};
 
-/// An example for each decimal separator.
+/// An example cell for each decimal separator.
 #[derive(Default)]
 struct ExamplesByMark {
     point: Option<ExampleCell>,
@@ -39,7 +39,7 @@ impl ExamplesByMark {
     }
 }
 
-/// A field, with the first example of each kind of value that it has.
+/// What the survey has seen in a field: the first example of each kind of value.
 #[derive(Default)]
 pub(super) struct FieldProfile {
     measurement: String,
@@ -48,7 +48,7 @@ pub(super) struct FieldProfile {
     pub(super) field_type: Option<FieldType>,
     pub(super) has_explicit_type: bool,
     has_numbers: bool,
-    /// True if a number such as `1,234.5` or `1,234,567` shows that thousands are grouped.
+    /// True if a number such as `1,234.5` or `1,234,567` proves that the field uses thousands separators.
     has_thousands_grouping: bool,
     integer: Option<ExampleCell>,
     requires_mark: ExamplesByMark,
@@ -110,7 +110,7 @@ impl FieldProfile {
             return Ok(text.or(self.boolean.as_ref().map(|_| FieldType::Boolean)));
         }
         let column = self.name.clone();
-        // Only a text without digits gets the advice to drop it.
+        // Suggest `--missing` only for text without digits.
         if let Some(cell) = self.other_text.clone().or(self.boolean.clone()) {
             return Err(match normalize_accounting(&cell.value) {
                 Some(_) => CsvError::AccountingNumber { column, cell },
@@ -140,8 +140,8 @@ impl FieldProfile {
 
     /// A number that cannot safely be read with the decimal separator that other columns use.
     ///
-    /// Dropping a separator multiplies a value by 1,000, so the column itself must support that: it has numbers
-    /// that are certainly grouped, or whole ones. A column of coordinates such as `52.520` in a German file has neither.
+    /// Dropping a separator multiplies a value by 1,000, so the column itself must provide evidence: numbers that
+    /// clearly have thousands separators, or integers. Coordinates such as `52.520` in a German file provide neither.
     fn suspect_number(&self, mark: DecimalMark) -> Option<&ExampleCell> {
         let opposite_mark = mark.opposite();
         let contradicting = self
@@ -155,7 +155,7 @@ impl FieldProfile {
         contradicting.or(unsupported.filter(|_| !self.has_thousands_grouping))
     }
 
-    /// An ambiguous number among integers, and what its separator marks given this decimal separator.
+    /// An ambiguous number in this field, and whether its separator marks decimals or thousands, given `mark`.
     pub(super) fn inferred_separator(
         &self,
         mark: DecimalMark,
@@ -166,7 +166,7 @@ impl FieldProfile {
         grouped.or(decimal.map(|cell| (cell, "decimals")))
     }
 
-    /// A number such as `1,234` whose separator is dropped with this decimal separator.
+    /// A number such as `1,234` whose separator is read as a thousands separator, given `mark`.
     fn grouped_number(&self, mark: DecimalMark) -> Option<&ExampleCell> {
         self.ambiguous
             .get(mark.opposite())
@@ -186,7 +186,7 @@ pub(super) struct FieldProfiles {
 pub(super) struct FieldCache(Vec<usize>);
 
 impl FieldProfiles {
-    /// Finds the position in `all` of the field in a column.
+    /// Finds the index in `profiles` of the field in a column.
     pub(super) fn find(
         &self,
         cache: &mut FieldCache,
@@ -204,7 +204,7 @@ impl FieldProfiles {
         Some(cache.0[column])
     }
 
-    /// Adds a field and returns its position in `all`.
+    /// Adds a field and returns its index in `profiles`.
     pub(super) fn insert(
         &mut self,
         measurement: &str,
@@ -223,7 +223,7 @@ impl FieldProfiles {
         self.profiles.len() - 1
     }
 
-    /// Gives a type to each field that has none from the options.
+    /// Infers the type of each field that has no type from the options.
     pub(super) fn infer_types(&mut self) -> Result<(), CsvError> {
         for field in self
             .profiles

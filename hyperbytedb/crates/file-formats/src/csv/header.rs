@@ -9,18 +9,18 @@ use super::{CsvError, CsvOptions, Dialect};
 
 /// The header must be among this many rows.
 const MAX_SAMPLE_ROWS: usize = 1000;
-/// The number of rows, such as units, that may stand between the header and the data.
+/// The maximum number of rows, such as rows of units, between the header and the data.
 pub(super) const MAX_UNIT_ROWS: usize = 4;
 const DELIMITERS: [u8; 4] = *b",;\t|";
 
-/// How to start reading a file.
+/// The dialect, the delimiter and the header position of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct FileLayout {
     pub(super) dialect: Dialect,
     pub(super) delimiter: u8,
     /// The number of lines before the header, or before the data if an option names the columns.
     pub(super) skipped_lines: u64,
-    /// How many of them the options do not account for.
+    /// How many of the skipped lines were detected as a title, rather than skipped by an option.
     pub(super) title_lines: u64,
 }
 
@@ -66,7 +66,7 @@ impl FileLayout {
             });
         }
         let dialect = match Dialect::detect(&rest) {
-            // The column `name` is not the measurement then, and must not be lost.
+            // With this option, the column `name` is not the measurement and must not be lost.
             Dialect::InfluxV1
                 if options.measurement.is_some() && rest.starts_with("name,time,") =>
             {
@@ -75,7 +75,7 @@ impl FileLayout {
             dialect => dialect,
         };
         if dialect != Dialect::Plain {
-            // A bar separates a name from its type here.
+            // In these dialects, a pipe separates a column name from its type.
             let usable = samples
                 .iter()
                 .filter(|sample| sample.delimiter != b'|' || samples.len() == 1);
@@ -132,8 +132,8 @@ impl RowSample {
             .map_or(0, Record::len)
     }
 
-    /// Returns true if rows above the header have a time and a number. One such row may be metadata, unless it starts with
-    /// the time and fits the header.
+    /// Returns true if rows above the header have a time and a number. A single such row may be metadata, unless it
+    /// starts with a time and has as many cells as the header.
     fn has_data_above(&self, header: &Record) -> bool {
         let is_data = |row: &Record| {
             let is_number = |cell: &&str| NumberShape::detect(cell).is_some() && cell.len() < 10;
@@ -151,8 +151,8 @@ impl RowSample {
             || self.rows.iter().any(|row| is_data(row) && fits_header(row))
     }
 
-    /// The first row that names the time column and has data below it. A title such as `Date,2026-01-31` also names
-    /// the time, but has none. If no such row has data, returns the first with `false`.
+    /// Finds the first row that names the time column and has data below it. A title such as `Date,2026-01-31` also
+    /// names it, but has no data below. If no candidate has data, returns the first one with `false`.
     fn find_header(&self, options: &CsvOptions) -> Option<(&Record, bool)> {
         let rows = self.rows.iter().enumerate();
         let candidates = rows.filter_map(|(index, row)| Some((index, time_column(row, options)?)));

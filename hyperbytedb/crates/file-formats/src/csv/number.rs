@@ -29,7 +29,7 @@ impl DecimalMark {
 /// What the text of a number reveals about its notation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NumberShape {
-    /// Reads the same with either decimal separator: `12`, `1 234`.
+    /// Has the same value with either decimal separator: `12`, `1 234`.
     Integer,
     /// Needs this decimal separator: `21.5`, `1,234,567`.
     RequiresMark(DecimalMark),
@@ -93,7 +93,7 @@ fn split_simple(text: &str) -> Option<(&str, Option<DecimalMark>, &str)> {
     let unsigned = text.strip_prefix('-').unwrap_or(text);
     let digits = unsigned.bytes().take_while(u8::is_ascii_digit).count();
     let (integer_part, rest) = unsigned.split_at(digits);
-    // More digits may be out of range.
+    // A number with more digits may be out of range for a float.
     if !(1..300).contains(&digits) {
         return None;
     }
@@ -122,7 +122,7 @@ pub(super) fn parse_float(text: &str, mark: DecimalMark) -> Option<f64> {
     value.is_finite().then_some(value)
 }
 
-/// Parses a whole number, which may have a fraction of zeros.
+/// Parses an integer, which may have an all-zero fraction.
 pub(super) fn parse_integer(text: &str, mark: DecimalMark) -> Option<i128> {
     let text = normalize(text, mark)?;
     let (integer_part, fraction) = text.split_once('.').unwrap_or((&text, ""));
@@ -185,7 +185,7 @@ pub(super) fn normalize_accounting(text: &str) -> Option<String> {
     NumberShape::detect(&negative).map(|_| negative)
 }
 
-/// Shortens `-999.0` to `-999`. Three zeros stay, because they may be thousands.
+/// Shortens `-999.0` to `-999`. Exactly three zeros are kept, because they may be a thousands group.
 pub(super) fn without_zero_fraction(text: &str) -> &str {
     match split_simple(text) {
         Some((_, Some(_), fraction))
@@ -197,13 +197,13 @@ pub(super) fn without_zero_fraction(text: &str) -> &str {
     }
 }
 
-/// Returns true for a whole number with a leading zero, as in a postal code.
+/// Returns true for an integer with a leading zero, as in a postal code.
 pub(super) fn has_leading_zero(text: &str) -> bool {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     digits.len() > 1 && digits.starts_with('0') && is_digits(digits)
 }
 
-/// Returns true for a whole number that a float would change.
+/// Returns true for an integer that a float cannot represent exactly.
 pub(super) fn exceeds_float(text: &str) -> bool {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     let differs = |value: f64| {

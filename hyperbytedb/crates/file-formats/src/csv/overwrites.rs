@@ -1,8 +1,8 @@
 //! Counts the rows that replace values of earlier rows, exactly and in bounded memory.
 //!
-//! The survey keeps the time range of each series. A row outside that range starts a new point, so sorted files need
-//! nothing more. Any other row is a suspect, and sets a bit in a Bloom filter. The conversion collects the values of
-//! all rows that match the filter. At the end they are sorted by series, time and line, and neighbours are compared.
+//! The survey tracks the time range of each series. A row outside that range is always a new point, so sorted files
+//! need nothing more. Any other row is a possible duplicate and sets a bit in a Bloom filter. The conversion collects
+//! the values of all rows that match the filter, sorts them by series, time and line, and compares neighbours.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -17,7 +17,7 @@ use super::external_sort::{ExternalSorter, SortEntry};
 use super::series::hash;
 use super::time::{ParsedTime, TimeZoneSpec};
 
-/// Limits the memory for time ranges. All rows of further series are suspects.
+/// Limits the memory for time ranges. All rows of further series count as possible duplicates.
 const MAX_TRACKED_SERIES: usize = 1 << 17;
 const FILTER_WORDS: usize = 1 << 18;
 const SORT_ENTRIES: usize = 1 << 17;
@@ -27,18 +27,18 @@ const SORT_ENTRIES: usize = 1 << 17;
 pub struct Overwrites {
     /// The number of rows with the series and time of an earlier row.
     pub merged_rows: u64,
-    /// The number of them that have a field of such an earlier row.
+    /// How many of the merged rows set a field that an earlier row already set.
     pub replacing_rows: u64,
     pub replaced_values: u64,
-    /// The rows that replace a value by a different one, so that the earlier value is lost.
+    /// The rows that replace a value with a different one, so that the earlier value is lost.
     pub conflicts: Option<Conflicts>,
 }
 
-/// Rows that replace values of earlier rows by different ones.
+/// Rows that replace values of earlier rows with different ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflicts {
     pub rows: u64,
-    /// The first such row, and the row that it replaces.
+    /// The line numbers of the first such row and of the row that it replaces.
     lines: (u64, u64),
     pub(super) cause: ConflictCause,
 }
@@ -74,11 +74,11 @@ impl fmt::Display for Conflicts {
     }
 }
 
-/// The points that more than one row may belong to. There are false positives, but no false negatives.
+/// The set of points that may occur in more than one row. It has false positives, but no false negatives.
 #[derive(Default)]
 pub(super) struct DuplicateFilter {
     ranges: HashMap<u64, RangeInclusive<i64>, RandomState>,
-    /// Empty while there is no suspect.
+    /// The Bloom filter. Empty until the first possible duplicate.
     filter: Vec<u64>,
 }
 
@@ -86,7 +86,7 @@ impl DuplicateFilter {
     pub(super) fn observe(&mut self, series: u64, instant: ParsedTime) {
         match instant {
             ParsedTime::Exact(time) => self.observe_time(series, time),
-            // Which one is meant is only known after the survey.
+            // Which occurrence is meant is only known after the survey.
             ParsedTime::Repeated { earlier, later, .. } => {
                 self.insert(series, earlier);
                 self.insert(series, later);
@@ -126,7 +126,7 @@ fn filter_position(series: u64, time: i64) -> (usize, u64) {
     ((hash >> 6) as usize % FILTER_WORDS, 1 << (hash % 64))
 }
 
-/// Collects the values of suspect rows.
+/// Collects the values of possibly duplicate rows and counts the overwrites among them.
 pub(super) struct OverwriteCounter(ExternalSorter);
 
 impl OverwriteCounter {
@@ -188,7 +188,7 @@ struct RowComparison {
     counts: Overwrites,
     conflicting_rows: u64,
     first_conflict: Option<(u64, u64)>,
-    /// True if there is a conflict that no change of clocks explains.
+    /// True if there is a conflict that no clock change explains.
     has_ordinary_conflict: bool,
     point: Option<(u64, u64)>,
     /// The value and the line of each field of the current point.
@@ -202,7 +202,7 @@ impl RowComparison {
     fn add(&mut self, [series, time, line, field, value]: SortEntry, zone: TimeZoneSpec) {
         if self.point.replace((series, time)) != Some((series, time)) {
             self.fields.clear();
-            // Clearing takes time for the whole capacity, which one very wide point would leave behind.
+            // Clearing costs time in proportion to the capacity, which a single very wide point would leave large.
             self.fields.shrink_to(1024);
         } else if line != self.line {
             self.counts.merged_rows += 1;

@@ -1,4 +1,4 @@
-//! How a file is read, as determined before anything is written.
+//! Determines how to read a file, before anything is written.
 
 use std::io::{self, BufReader, Cursor, Read};
 
@@ -24,7 +24,7 @@ pub struct CsvPlan {
 }
 
 impl CsvPlan {
-    /// Examines a UTF-8 text. `open` returns it from its start, and is called once or twice.
+    /// Surveys a UTF-8 text. `open` returns a reader at its start, and is called once or twice.
     ///
     /// # Errors
     /// When the text cannot be read or is ambiguous, or an option does not fit it.
@@ -70,8 +70,8 @@ impl CsvPlan {
         Ok(plan)
     }
 
-    /// Fails if nobody has named the tags and many rows conflict. One of the fields is then most likely a tag, such as
-    /// the number of a sensor, or a part of the time, and storing it as a field would have to be undone.
+    /// Fails if no tags are declared and many rows conflict. One of the fields is then most likely a tag, such as a
+    /// sensor number, or a part of the time. Storing it as a field would be a mistake that the user has to undo.
     fn check_missing_tags<'a>(
         &self,
         open: &dyn Fn() -> io::Result<CsvSource<'a>>,
@@ -98,7 +98,7 @@ impl CsvPlan {
         RowReader::new(source, self.layout, &self.options, self.explicit_zone)
     }
 
-    /// What the user should know about how the file is read: lines and columns that are skipped or renamed.
+    /// Notes for the user on how the file is read, such as skipped or renamed lines and columns.
     #[must_use]
     pub fn notes(&self) -> Vec<String> {
         let title = match self.layout.title_lines {
@@ -113,7 +113,7 @@ impl CsvPlan {
             .collect()
     }
 
-    /// A wrong guess here is off by a factor of 1,000, so the user should see the reading.
+    /// Tells the user how an ambiguous separator was interpreted, since a wrong guess is off by a factor of 1,000.
     fn separator_note(&self) -> Option<String> {
         let mut fields = self
             .survey

@@ -14,10 +14,10 @@ use super::{CsvError, CsvPlan, CsvSource, Overwrites, RowError};
 /// The line number of a row, and the error if the row is not a point.
 pub type ConvertedRow = (u64, Result<(), RowError>);
 
-/// What has become of the rows of a file.
+/// Counts the rows of a file by outcome.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RowCounts {
-    /// All rows of data.
+    /// All data rows.
     pub rows: u64,
     /// The rows that became a line of line protocol.
     pub converted_rows: u64,
@@ -25,24 +25,24 @@ pub struct RowCounts {
     pub empty_rows: u64,
     /// The values in converted rows.
     pub values: u64,
-    /// The cells with NaN or a marker of a missing value.
+    /// The cells that hold NaN or a missing-value marker.
     pub missing_values: u64,
     pub has_unsigned_values: bool,
 }
 
-/// What has become of the rows of a file, and how they overlap.
+/// The row counts and the overwrites of a file.
 #[derive(Debug)]
 pub struct CsvCounts {
     pub rows: RowCounts,
     pub overwrites: Overwrites,
 }
 
-/// The points of a file.
+/// Reads the points of a file as line protocol.
 pub struct PointReader<'a> {
     reader: RowReader<'a>,
     overwrites: OverwriteCounter,
     converter: RowConverter<'a>,
-    /// The number of rows that the survey has seen and this pass has not.
+    /// The number of rows that the survey counted and this pass has not read yet.
     remaining_rows: u64,
     counts: RowCounts,
 }
@@ -115,7 +115,7 @@ impl<'a> PointReader<'a> {
         }
     }
 
-    /// Reads the remaining rows without returning them, and accounts for the whole file. Call it once.
+    /// Reads the remaining rows without returning them, and returns the counts for the whole file. Call it only once.
     ///
     /// # Errors
     /// Like [`PointReader::next`].
@@ -139,7 +139,7 @@ struct RowValues<'a> {
     missing_count: u64,
 }
 
-/// Converts rows as a plan says.
+/// Converts rows according to a plan.
 struct RowConverter<'a> {
     plan: &'a CsvPlan,
     cache: FieldCache,

@@ -9,7 +9,7 @@ use super::time::{TimeZoneSpec, period_start};
 use super::value::{CellSyntax, unescape_literal};
 use super::{CsvError, CsvOptions, Dialect, RowError};
 
-/// A cell with a value of a field.
+/// A cell that holds a field value.
 pub(super) struct FieldCell<'a> {
     pub(super) index: usize,
     pub(super) column: &'a CsvColumn,
@@ -18,12 +18,12 @@ pub(super) struct FieldCell<'a> {
     pub(super) text: &'a str,
 }
 
-/// Holds one row after another, and reuses its memory.
+/// Holds the current row, and reuses its memory for the next one.
 pub(super) struct RowBuffer<'a> {
     dialect: Dialect,
     options: &'a CsvOptions,
     pub(super) table: CsvTable,
-    /// The zone of times that name none.
+    /// The time zone for times that do not specify one.
     pub(super) zone: TimeZoneSpec,
     /// The measurement and tags from the comment above the header.
     pub(super) table_series: Option<(String, Vec<(String, String)>)>,
@@ -31,11 +31,11 @@ pub(super) struct RowBuffer<'a> {
     pub(super) series: RowSeries,
     /// The number of tags that are marked as missing.
     pub(super) missing_tags: u64,
-    /// The cells that `series` was built from. Most rows have the same as the one before.
+    /// The cells that `series` was built from. Most rows have the same cells as the previous row.
     series_cells: String,
-    /// The first measurement in the file that the option replaces.
+    /// The first measurement in the file that `--measurement` overrides.
     replaced_measurement: Option<String>,
-    /// The columns whose cells are completed or rewritten.
+    /// The columns whose cells get a default value or are unescaped.
     computed_columns: Vec<usize>,
     time: String,
     scratch: String,
@@ -103,7 +103,7 @@ impl<'a> RowBuffer<'a> {
                 self.record.set(index, &literal);
             }
         }
-        // Templates that repeat each other double the size of a row with each annotation.
+        // Templates that reference each other can double the size of a row with each annotation.
         let mut computed_bytes = 0;
         for (index, parts) in &self.table.templates {
             self.scratch.clear();
@@ -199,7 +199,7 @@ impl<'a> RowBuffer<'a> {
         Ok(())
     }
 
-    /// The measurement that the file gives this row; `None` if the table has none.
+    /// The measurement of this row according to the file; `None` if the table has none.
     fn file_measurement(&self) -> Option<&str> {
         let from_cell = self.table.measurement.map(|index| self.record.cell(index));
         from_cell.or(self
@@ -208,7 +208,7 @@ impl<'a> RowBuffer<'a> {
             .map(|(measurement, _)| measurement.as_str()))
     }
 
-    /// The option may rename a measurement, but not merge several.
+    /// `--measurement` may rename one measurement, but not merge several.
     fn check_replaced_measurement(&mut self) -> Result<(), CsvError> {
         let replaced = self
             .file_measurement()
@@ -230,7 +230,7 @@ impl<'a> RowBuffer<'a> {
         &self.time
     }
 
-    /// Identifies the rows whose times form one sequence. With a field name in each row, every field has its own.
+    /// Identifies the sequence of times that this row belongs to: its series, plus its field if each row names one.
     pub(super) fn sequence_id(&self) -> u64 {
         match self.table.field_name {
             Some(index) => hash((self.series.hash, self.record.cell(index))),
@@ -238,7 +238,7 @@ impl<'a> RowBuffer<'a> {
         }
     }
 
-    /// The text of a cell; `None` if it is empty in the notation of the dialect.
+    /// The text of a cell; `None` if the dialect treats it as empty.
     fn present_cell(&self, index: usize) -> Option<&str> {
         let text = self.record.cell(index);
         let is_empty = match self.dialect {
@@ -249,13 +249,13 @@ impl<'a> RowBuffer<'a> {
         (!is_empty).then_some(text)
     }
 
-    /// Returns true if an option says that this text marks a missing value.
+    /// Returns true if this text is one of the missing-value markers in the options.
     pub(super) fn is_missing(&self, text: &str) -> bool {
         let mut markers = self.options.missing.iter();
         markers.any(|marker| without_zero_fraction(marker) == without_zero_fraction(text.trim()))
     }
 
-    /// The cells of fields that are not empty.
+    /// The non-empty field cells.
     pub(super) fn field_cells(&self) -> impl Iterator<Item = FieldCell<'_>> {
         self.table.fields.iter().filter_map(|&index| {
             let column = &self.table.columns[index];

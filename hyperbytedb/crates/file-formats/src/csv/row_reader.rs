@@ -1,4 +1,4 @@
-//! Reads the rows of a file, and follows the headers and annotations between them.
+//! Reads the rows of a file, and applies the headers and annotations between them.
 
 use super::annotations::{AnnotationScope, Annotations, is_annotation};
 use super::error::RowError;
@@ -11,19 +11,19 @@ use super::table::{ColumnRole, CsvTable, find_column, is_time_name, plain_column
 use super::time::TimeZoneSpec;
 use super::{CsvError, CsvOptions, CsvSource, Dialect};
 
-/// The number of notes to keep.
+/// The maximum number of notes.
 const MAX_NOTES: usize = 20;
 
 /// A row that is neither a header nor an annotation.
 #[derive(Debug)]
 pub(super) enum RowKind {
     Data,
-    /// Text without a time directly below the header.
+    /// A row of units: text without a time, directly below the header.
     Units,
     Invalid(RowError),
 }
 
-/// What the user should know about how a file is read.
+/// Notes for the user on how a file is read.
 #[derive(Debug, Default)]
 pub(super) struct ImportNotes(pub(super) Vec<String>);
 
@@ -35,14 +35,14 @@ impl ImportNotes {
     }
 }
 
-/// What has been read of the current table.
+/// The parser's state for the current table.
 #[derive(Default)]
 struct TableState {
     header: Vec<String>,
     /// The number of columns up to the last one with a name. Many programs end each row with a delimiter.
     named_width: usize,
     unit_rows: Vec<Vec<String>>,
-    /// The columns whose note is due when they first have a value.
+    /// The columns with a note that is added when they first have a value.
     pending_notes: Vec<usize>,
     has_data: bool,
     has_short_rows: bool,
@@ -61,9 +61,9 @@ pub(super) struct RowReader<'a> {
     /// The current row.
     pub(super) row: RowBuffer<'a>,
     pub(super) notes: ImportNotes,
-    /// False if some table does not say which of its columns are tags.
+    /// False if any table does not declare which of its columns are tags.
     pub(super) has_declared_tags: bool,
-    /// The columns in the options that no table has had so far, each with its option.
+    /// The column names from the options that no table has had so far, each with the name of its option.
     pub(super) unmatched_names: Vec<(&'static str, &'a str)>,
 }
 
@@ -315,7 +315,7 @@ impl<'a> RowReader<'a> {
         Ok(RowKind::Data)
     }
 
-    /// Examines a row without a time, of which `width` cells are from the file. Returns true if it holds units.
+    /// Examines a row without a time, whose first `width` cells come from the file. Returns true if it holds units.
     fn handle_row_without_time(&mut self, width: usize) -> bool {
         let record = &self.row.record;
         let cells = || record.cells().take(width).map(str::trim);

@@ -69,7 +69,7 @@ fn parse_escaped_tags(mut text: &str) -> Option<Vec<(String, String)>> {
     Some(tags)
 }
 
-/// Unescapes a text up to the first special character that is not escaped, and returns the rest from there.
+/// Unescapes text up to the first unescaped special character. Also returns the remaining text.
 fn take_escaped<'a>(mut text: &'a str, special: &[char]) -> (String, &'a str) {
     let mut unescaped = String::new();
     while let Some(position) = text.find(special) {
@@ -88,7 +88,7 @@ fn parse_raw_tags(text: &str) -> Vec<(String, String)> {
         match (part.split_once('='), tags.last_mut()) {
             (Some((key, value)), _) => tags.push((key.to_string(), value.to_string())),
             (None, Some((_, value))) => value.extend([",", part]),
-            // A cell that holds no pairs is kept as a tag of its own.
+            // A cell without any `key=value` pair is stored as a single tag.
             (None, None) => tags.push(("tags".to_string(), part.to_string())),
         }
     }

@@ -23,7 +23,7 @@ pub(super) struct FileSurvey {
     pub(super) notes: ImportNotes,
 }
 
-/// Collects the values of fields.
+/// Collects the field profiles during the survey.
 struct FieldSurvey<'a> {
     options: &'a CsvOptions,
     fields: FieldProfiles,
@@ -180,7 +180,7 @@ fn check_option_names(reader: &RowReader<'_>, fields: &FieldProfiles) -> Result<
     }
 }
 
-/// Fails if a column of text may be a tag. Stored as a field, it would let the rows of different series replace each
+/// Fails if a text column may be a tag. If it were stored as a field, rows of different series would overwrite each
 /// other.
 fn check_untyped_text(fields: &FieldProfiles) -> Result<(), CsvError> {
     let text = |field: &FieldProfile| Some((field.name.clone(), field.untyped_text()?.clone()));

@@ -48,7 +48,7 @@ pub(super) struct CsvColumn {
     pub(super) default: String,
     /// Computes the value from other columns, as in `${date} ${time}`.
     pub(super) template: Option<String>,
-    /// What to tell the user if the column has a value.
+    /// A note to show the user if the column has a value.
     pub(super) note: Option<String>,
 }
 
@@ -81,7 +81,7 @@ pub(super) struct CsvTable {
     pub(super) columns: Vec<CsvColumn>,
     /// The number of columns in the file.
     pub(super) width: usize,
-    /// The parts of the time, in order.
+    /// The indexes of the columns that form the time, in order.
     pub(super) time_columns: Vec<usize>,
     pub(super) measurement: Option<usize>,
     pub(super) tags: Vec<usize>,
@@ -172,7 +172,7 @@ impl CsvTable {
         })
     }
 
-    /// The names of the time's columns.
+    /// The names of the time columns, joined by commas.
     pub(super) fn time_name(&self) -> String {
         let names: Vec<&str> = self
             .time_columns
@@ -198,7 +198,7 @@ impl CsvTable {
     }
 }
 
-/// Gives each column a unique name, and returns the names. A stored column keeps its name before a skipped one does.
+/// Gives each column a unique name, and returns the names. On a clash, a stored column wins over a skipped one.
 fn assign_unique_names(columns: &mut [CsvColumn]) -> Vec<String> {
     for (index, column) in columns.iter_mut().enumerate() {
         if column.name.is_empty() && column.role == ColumnRole::Field {
@@ -304,7 +304,7 @@ fn time_columns(
     }
 }
 
-/// Applies `tags` and `types`. A name that this table lacks may belong to another table, so the survey checks for those.
+/// Applies `tags` and `types`. Names that this table lacks may belong to another table, so the survey checks them.
 fn apply_tags_and_types(
     columns: &mut [CsvColumn],
     names: &[String],

@@ -16,7 +16,7 @@ const NOON: i64 = 1_769_860_800 * SECOND;
 const SECOND: i64 = 1_000_000_000;
 const HOUR: i64 = 3600 * SECOND;
 
-/// The outcome of a file that was not rejected.
+/// The result of importing a file that was not rejected.
 #[derive(Debug)]
 struct ImportResult {
     lines: String,
@@ -82,7 +82,7 @@ fn assert_rejected(text: &str, options: &CsvOptions, advice: &str) -> String {
     message
 }
 
-/// Options for a file called `m`, written as on the command line. `;` separates them, and `+` the items of a list.
+/// Parses options for a file called `m`, named as on the command line. `;` separates options and `+` list items.
 fn options(text: &str) -> CsvOptions {
     let mut options = CsvOptions {
         default_measurement: Some("m".into()),

@@ -1,4 +1,4 @@
-//! The formats of times.
+//! Time formats and their parsers.
 
 mod date;
 mod detection;
@@ -22,7 +22,7 @@ pub(super) use repeated_hours::RepeatedHours;
 pub(super) use zone::{ParsedTime, TimeError, TimeZoneSpec};
 
 pub(super) const SECOND: i64 = 1_000_000_000;
-/// The years 1990 to 2100. A number that is a time in this range in one unit is outside the range in every other.
+/// The years 1990 to 2100. A number can fall into this range in at most one unit.
 const PLAUSIBLE_TIMES: std::ops::Range<i64> = 631_152_000 * SECOND..4_102_444_800 * SECOND;
 /// The serial number of 1970-01-01 in spreadsheets.
 const DAYS_BEFORE_1970: i64 = 25_569;
@@ -40,7 +40,7 @@ const UNITS: [(&str, i64); 8] = [
 /// A time format.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum TimeFormat {
-    /// A number since 1970, in units of this many nanoseconds.
+    /// A Unix timestamp in units of this many nanoseconds.
     Unix(i64),
     /// A spreadsheet's serial number, in days.
     SpreadsheetDays,
@@ -48,8 +48,8 @@ pub(super) enum TimeFormat {
     Date(DateOrder),
     /// `YYYYMMDDhh`, with optional minutes and seconds.
     Compact,
-    /// `YYMMDDhhmm`, with optional seconds. It is never chosen, since the day may as well come first, but it keeps such
-    /// digits from being taken for seconds.
+    /// `YYMMDDhhmm`, with optional seconds. It is never chosen, since the day could equally come first, but it prevents
+    /// such digits from being mistaken for Unix seconds.
     CompactShortYear,
     /// The `dateTime` of annotated CSV: RFC 3339, or a number in this unit.
     DateOrUnix(i64),
@@ -101,7 +101,7 @@ impl TimeFormat {
         formats
     }
 
-    /// The value of the `time_format` option that reads this example in this format.
+    /// The value of the `time_format` option that selects this format for the given example.
     pub(super) fn option_value(&self, example: &str) -> &'static str {
         match self {
             Self::Unix(unit) | Self::DateOrUnix(unit) => UNITS
@@ -144,7 +144,7 @@ impl TimeFormat {
     }
 
     /// Returns true if a text that this format has parsed is evidence for the format. Any number is a time in some
-    /// unit, so it only counts if the result is a usual time.
+    /// unit, so a number only counts if the resulting time is plausible.
     pub(super) fn is_supported_by(
         &self,
         text: &str,
@@ -155,7 +155,7 @@ impl TimeFormat {
             (Self::Unix(_) | Self::SpreadsheetDays, Ok(instant)) => {
                 PLAUSIBLE_TIMES.contains(&instant.earliest())
             }
-            // By convention, dates with points start with the day, or with a year of four digits.
+            // By convention, dates with dots start with the day or with a four-digit year.
             (Self::Date(order), _) if *order != DateOrder::Dmy => {
                 let digits = text.bytes().take_while(u8::is_ascii_digit).count();
                 digits == 0 || digits > 2 || !text[digits..].starts_with('.')
@@ -165,7 +165,7 @@ impl TimeFormat {
     }
 }
 
-/// The unit coarser than nanoseconds in which a number is a usual time.
+/// The unit coarser than nanoseconds in which a number is a plausible time, if any.
 pub(super) fn plausible_coarse_unit(text: &str) -> Option<&'static str> {
     let is_plausible =
         |unit: i64| parse_scaled(text, unit).is_some_and(|time| PLAUSIBLE_TIMES.contains(&time));

@@ -17,7 +17,7 @@ pub(super) enum CellSyntax {
     LineProtocol,
     String,
     Number(FieldType, NumberFormat),
-    /// The texts for true and for false. An empty list stands for all other texts; two stand for the usual words.
+    /// The words for true and for false. An empty list matches any other text. If both are empty, defaults apply.
     Boolean(Vec<String>, Vec<String>),
     /// A duration such as `1h30m`, which is stored in nanoseconds.
     Duration,
@@ -28,7 +28,7 @@ pub(super) enum CellSyntax {
 pub(super) struct NumberFormat {
     /// The decimal separator, followed by the characters to ignore.
     pub(super) separators: String,
-    /// An integer may not even have a fraction of zeros.
+    /// If true, an integer must not have a fraction, not even an all-zero one.
     pub(super) is_strict: bool,
 }
 
@@ -43,7 +43,7 @@ pub(super) struct NumberNotation {
 pub(super) type ParsedValue<'a> = Result<Option<FieldValue<'a>>, &'static str>;
 
 impl CellSyntax {
-    /// Returns true if this cell is read by the type that is inferred for its field.
+    /// Returns true if this cell is parsed as the inferred type of its field.
     pub(super) fn is_inferred(&self, text: &str) -> bool {
         match self {
             Self::Inferred => true,
@@ -113,7 +113,7 @@ impl NumberFormat {
         };
         let mut separators = separators.chars();
         let (mark, ignored) = (separators.next().unwrap_or('.'), separators.as_str());
-        // With `double:,.`, dropping the point of `21.5` would give 215.
+        // With `double:,.`, dropping the dot of `21.5` would give 215.
         let integer_part = text.split(mark).next().unwrap_or_default();
         let last_group = integer_part
             .rsplit_once(|letter| matches!(letter, '.' | ',') && ignored.contains(letter));
@@ -159,7 +159,7 @@ fn parse_as(text: &str, field_type: FieldType, notation: NumberNotation) -> Pars
     )
 }
 
-/// Parses any type but a string.
+/// Parses a value of any type except string.
 fn parse_number(text: &str, field_type: FieldType, mark: DecimalMark) -> ParsedValue<'static> {
     if is_nan(text) {
         return Ok(None);
@@ -184,7 +184,7 @@ fn parse_number(text: &str, field_type: FieldType, mark: DecimalMark) -> ParsedV
     value.map(Some)
 }
 
-/// Returns true for the texts that programs write for NaN. In a field of strings, they are ordinary strings.
+/// Returns true for the texts that programs write for NaN. In a string field, they are ordinary strings.
 pub(super) fn is_nan(text: &str) -> bool {
     text.eq_ignore_ascii_case("nan")
 }

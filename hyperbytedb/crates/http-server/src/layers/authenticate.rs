@@ -1,4 +1,4 @@
-//! Passes a request on only if a gate admits it, and attaches the result of the check for the inner services.
+//! Forwards a request only if a gate admits it, and attaches the result of the check for the inner services.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,7 +14,7 @@ pub trait AuthGate<Out>: Send + Sync + 'static {
     /// The extension that is attached to admitted requests.
     type Extension: Clone + Send + Sync + 'static;
 
-    /// Returns facts about an admitted request, such as its user, or the response that rejects it.
+    /// Returns information about an admitted request, such as its user, or the response that rejects it.
     fn admit(
         &self,
         request: &Parts,

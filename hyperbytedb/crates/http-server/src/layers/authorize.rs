@@ -1,4 +1,4 @@
-//! Passes a request on only if its user is authorized for it. The request carries both the user and the action, so this
+//! Forwards a request only if its user is authorized for it. The request carries both the user and the action, so this
 //! layer depends on no particular service.
 
 use std::future::{Ready, ready};

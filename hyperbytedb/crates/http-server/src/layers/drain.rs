@@ -19,8 +19,8 @@ use tower::{Layer, Service};
 use super::receive::ReceiveLimits;
 use super::{FinishFuture, FinishResponse};
 
-/// The minimum average rate of a body in bytes per second. For a slower body, the stall timeout applies to the whole
-/// body instead of to each pause.
+/// The minimum average transfer rate of a body, in bytes per second. A body times out once it has fallen behind this
+/// rate by more than the stall timeout.
 const MIN_BYTES_PER_SECOND: u64 = 1024;
 
 /// Request extension that keeps the connection busy while any clone of it exists.
@@ -142,7 +142,7 @@ impl<Out, E> FinishResponse<Result<Response<Out>, E>> for ContinueTracker {
     }
 }
 
-/// A body whose unread rest is read and discarded after this is dropped.
+/// A body whose unread remainder is read and discarded in the background on drop.
 pub struct DrainingBody<B: Body<Data = Bytes> + Unpin + Send + 'static> {
     body: Option<B>,
     limits: ReceiveLimits,

@@ -24,7 +24,7 @@ pin_project! {
 }
 
 impl<F, T> FinishFuture<F, T> {
-    /// `finish` is dropped with the response future if the caller gives up.
+    /// `finish` is dropped with the response future if the request is cancelled.
     pub fn new(response: F, finish: T) -> Self {
         Self {
             response,

@@ -8,21 +8,21 @@ use hyper::Uri;
 use hyper::http::Extensions;
 
 /// The reason why the head of a request was rejected. The server attaches it to a placeholder request, so that the
-/// response keeps its order on the connection and passes the same layers as others.
+/// response keeps its order on the connection and passes through the same layers as any other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HeadError {
-    /// With a description of the defect.
+    /// Holds a description of the defect.
     #[error("malformed HTTP request: {0}")]
     Malformed(&'static str),
     #[error("unsupported HTTP version: this server speaks HTTP/1.0, HTTP/1.1 and HTTP/2")]
     Version,
-    /// With the limit in bytes.
+    /// Holds the limit in bytes.
     #[error("the request line and headers are longer than {0} bytes (server.max_header_bytes)")]
     TooLarge(usize),
-    /// With the maximum number of headers.
+    /// Holds the maximum number of headers.
     #[error("the request has more than {0} headers")]
     TooManyHeaders(usize),
-    /// With the maximum length of a path in bytes.
+    /// Holds the maximum length of a path in bytes.
     #[error("the path of the request is longer than {0} bytes")]
     PathTooLong(usize),
     #[error(

@@ -1,5 +1,5 @@
 //! Distinguishes replicated writes of peers from writes of clients. A replicated write is stored but not replicated
-//! further, so a client that forged the header could keep its points from the other nodes.
+//! further, so a client that forged the header could stop its points from reaching the other nodes.
 
 use std::future::{Ready, ready};
 use std::sync::Arc;

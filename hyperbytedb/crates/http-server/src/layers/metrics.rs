@@ -73,7 +73,7 @@ pub struct Metrics<S> {
     settings: MetricsLayer,
 }
 
-/// Counts a request in the gauge until it is answered or its client disconnects.
+/// Counts a request in the gauge until its response is ready or its client disconnects.
 struct InFlightGaugeGuard(Gauge);
 
 impl InFlightGaugeGuard {

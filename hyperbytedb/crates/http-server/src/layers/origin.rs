@@ -17,7 +17,7 @@ pub use self::policy::{OriginError, OriginPolicy};
 #[derive(Debug, Clone, Copy)]
 pub struct UnknownPage;
 
-/// The parts of the check that depend on the server around the layer.
+/// The parts of the check that the embedding server supplies.
 pub trait OriginGuard<Out>: Send + Sync + 'static {
     /// Returns true if a request needs no check: it reveals nothing, or credentials protect it. Called only for requests
     /// that the policy does not allow.

@@ -13,7 +13,7 @@ use tower::{BoxError, Layer, Service};
 
 use super::{Classify, PerClass};
 
-/// The class has exceeded its rate.
+/// The request's class has exceeded its rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("rate limit exceeded (rate_limit.max_requests_per_second); try again in {} s", .retry_after.as_secs())]
 pub struct RateLimited {
@@ -21,11 +21,11 @@ pub struct RateLimited {
     pub retry_after: Duration,
 }
 
-/// A token bucket with the capacity of one second.
+/// A token bucket that holds one second's worth of tokens.
 #[derive(Debug)]
 struct TokenBucket {
     per_second: f64,
-    /// The number of tokens, and the time of that count.
+    /// The number of tokens, and the time of the last refill.
     level: Mutex<(f64, Instant)>,
 }
 

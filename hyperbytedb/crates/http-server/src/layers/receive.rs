@@ -27,7 +27,7 @@ const PREALLOCATED_BYTES_MAX: usize = 256 << 10;
 /// The reason why a body was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReceiveError {
-    /// With InfluxDB's message.
+    /// Uses InfluxDB's error text.
     #[error("Request Entity Too Large")]
     TooLarge,
     #[error("timed out reading the request body (server.body_timeout_secs); try again")]
@@ -42,14 +42,14 @@ pub enum ReceiveError {
     ReadFailed(String),
 }
 
-/// The limits of bodies.
+/// Size and time limits for request bodies.
 #[derive(Debug, Clone, Copy)]
 pub struct ReceiveLimits {
     /// The largest body in bytes, before decompression.
     pub body_bytes_max: usize,
-    /// The same limit for requests of other nodes.
+    /// The same limit for requests from other nodes.
     pub peer_body_bytes_max: usize,
-    /// The memory limit of all bodies whose requests are still being processed.
+    /// The total memory limit for the bodies of requests that are still being processed.
     pub memory_bytes_max: usize,
     /// The longest pause between two reads of a body.
     pub read_timeout: Duration,
@@ -171,7 +171,7 @@ impl BodyMemory {
     }
 }
 
-/// The memory reserved for a body, which the gauge of all bodies includes.
+/// The memory reserved for one body. It counts towards the body memory gauge.
 pub struct BodyReservation {
     memory: BodyMemory,
     permit: Option<OwnedSemaphorePermit>,
@@ -293,7 +293,7 @@ impl BodyReader {
         Ok(complete_body)
     }
 
-    /// Reads the next bytes within their deadline.
+    /// Reads the next chunk, subject to the minimum transfer rate.
     async fn next_chunk<B>(&mut self, body: &mut B) -> Result<Option<Bytes>, ReceiveError>
     where
         B: Body<Data = Bytes> + Unpin,

@@ -20,12 +20,12 @@ use super::{Classify, PerClass};
 #[error("the server is overloaded (server.max_concurrent_requests); try again")]
 pub struct Overloaded;
 
-/// The concurrency limits of each class.
+/// The concurrency limits for each request class.
 #[derive(Debug, Clone, Copy)]
 pub struct ShedLimits {
-    /// The number of running requests.
+    /// The maximum number of running requests.
     pub running_max: usize,
-    /// The number of waiting requests.
+    /// The maximum number of waiting requests.
     pub waiting_max: usize,
     /// The longest time that a request waits.
     pub wait: Duration,
@@ -128,7 +128,7 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        // A clone that was not polled for readiness yet; `oneshot` does so after the request was admitted.
+        // This clone has not been polled for readiness; `oneshot` polls it once the request is admitted.
         let inner = self.inner.clone();
         let class = (self.limits.classify)(request.uri().path(), request.headers());
         let limiters = self.limits.limiters.clone();

@@ -28,8 +28,8 @@ pub struct TimeoutLayer {
 }
 
 impl TimeoutLayer {
-    /// Responds to writes within `limit`, if it is set. Other requests are unaffected: queries have a timeout of their
-    /// own, which cancels them.
+    /// Responds to writes within `limit`, if it is set. Other requests are unaffected: queries have their own timeout,
+    /// which cancels them.
     #[must_use]
     pub fn new(limit: Option<Duration>, classify: Classify) -> Self {
         Self { limit, classify }
@@ -83,7 +83,7 @@ where
                     }
                 })
             }
-            // The sender has a timeout of its own. A write that has begun continues after it.
+            // The sending peer has its own timeout. A write that has started runs to completion even if that expires.
             (_, RequestClass::Peer) => Box::pin(DetachOnDrop::new(response.in_current_span())),
             _ => Box::pin(response),
         }

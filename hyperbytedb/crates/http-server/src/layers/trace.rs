@@ -3,8 +3,8 @@
 //! Spans have level debug: creating one for each request would add a third to the cost of the layers even if nobody
 //! reads them. Log lines therefore identify their request themselves.
 //!
-//! The same rules hold throughout the process. Work that moves to a blocking thread takes its span along. The literals
-//! of a statement never appear in a span, and in log lines only at debug level or finer. Passwords appear nowhere.
+//! These rules apply to the whole process: work that moves to a blocking thread carries its span; statement literals
+//! never appear in spans, and appear in log lines only at debug level or finer; passwords are never recorded.
 
 use std::task::{Context, Poll};
 use std::time::Instant;

@@ -28,21 +28,21 @@ use super::tls::{self, SharedTls};
 use super::unix::UnixSocket;
 use crate::layers::PeerCertificate;
 
-/// The concurrent requests of an HTTP/2 connection.
+/// The maximum number of concurrent requests on an HTTP/2 connection.
 const STREAMS_MAX: u32 = 256;
 /// The accept backlog; the system may allow less. The usual 128 is too small when thousands of agents reconnect at
 /// once.
 const BACKLOG: u32 = 4096;
 /// The flow-control window of an HTTP/2 connection, in bytes.
 const WINDOW_BYTES: u32 = 1 << 20;
-/// The number of headers of a request, which is the maximum of the HTTP library.
+/// The maximum number of headers in a request, as imposed by the HTTP library.
 const HEADERS_MAX: usize = 100;
 /// The first byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// The response to plain HTTP on a TLS port. It is not JSON, because agents drop a batch when they get a JSON error.
 const PLAIN_HTTP_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: 62\r\nconnection: close\r\n\r\nthis port speaks HTTPS; the request was plain HTTP: use https\n";
 
-/// The sources of connections.
+/// The sockets on which the server listens.
 pub struct Listeners {
     pub tcp: TcpListener,
     /// Never encrypted, because its traffic does not leave the machine.
@@ -54,7 +54,7 @@ pub struct Listeners {
 pub struct ServerSettings {
     /// The maximum number of connections.
     pub connections_max: usize,
-    /// The largest head of a request in bytes.
+    /// The maximum size of a request head, in bytes.
     pub head_bytes_max: usize,
     pub limits: ConnectionTimeouts,
     /// Accept only HTTPS on the TCP listener.

@@ -8,11 +8,11 @@ use tokio::sync::Notify;
 /// The timeouts of a connection.
 #[derive(Debug, Clone, Copy)]
 pub struct ConnectionTimeouts {
-    /// For the TLS handshake, and for the head of a request from its first to its last byte.
+    /// The time limit for the TLS handshake, and for a request head from its first to its last byte.
     pub head: Duration,
-    /// Without a request.
+    /// How long a connection may stay open without a request.
     pub idle: Duration,
-    /// Without the client reading any byte of a response.
+    /// How long a client may go without reading any of its response.
     pub write_stall: Duration,
 }
 
@@ -22,7 +22,7 @@ pub enum CloseReason {
     /// The head of a request was not completed in time.
     Head,
     Idle,
-    /// The client does not read its response.
+    /// The client has stopped reading its response.
     Reader,
 }
 
@@ -46,13 +46,13 @@ pub struct ConnectionActivity {
 #[derive(Debug)]
 struct ActivityState {
     requests: usize,
-    /// The time since which no request has been running.
+    /// When the last request ended.
     idle_since: Instant,
     /// When the first byte after the last request arrived.
     head_since: Option<Instant>,
-    /// The time since which the client has read nothing.
+    /// When the client stopped reading.
     stalled_since: Option<Instant>,
-    /// HTTP/2, where incoming bytes do not imply a new request.
+    /// True for HTTP/2, where incoming bytes do not imply a new request.
     multiplexed: bool,
     /// The connection was asked to close.
     close_requested: bool,
@@ -74,7 +74,7 @@ impl ConnectionActivity {
         }
     }
 
-    /// Bytes arrived.
+    /// Records that bytes have arrived.
     pub fn record_received(&self, now: Instant) {
         let mut state = self.state.lock();
         if state.requests == 0 && !state.multiplexed {
@@ -92,7 +92,7 @@ impl ConnectionActivity {
         }
     }
 
-    /// The head of a request is complete.
+    /// Records that a request head is complete.
     pub fn request_began(&self, multiplexed: bool) {
         let mut state = self.state.lock();
         state.requests += 1;
@@ -100,15 +100,15 @@ impl ConnectionActivity {
         state.multiplexed |= multiplexed;
     }
 
-    /// A request was answered or abandoned.
+    /// Records that a request has completed or was abandoned.
     pub fn request_ended(&self, now: Instant) {
         let mut state = self.state.lock();
         state.requests = state.requests.saturating_sub(1);
         state.idle_since = now;
     }
 
-    /// The time since which no request has been running, or its head has been incomplete. `None` if a request is
-    /// running or the connection was already asked to close.
+    /// When the connection became idle, or when its incomplete request head began. `None` if a request is running or
+    /// the connection was already asked to close.
     #[must_use]
     pub fn closable_since(&self) -> Option<Instant> {
         let state = self.state.lock();

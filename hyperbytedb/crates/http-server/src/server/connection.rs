@@ -27,7 +27,7 @@ use crate::layers::{
 /// The time limit for a closing connection to send its remaining output.
 const CLOSE_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
-/// Any kind of stream. Boxing it means that the large code that serves a connection is compiled only once.
+/// Any kind of stream. It is boxed so that the large connection-serving code is compiled only once.
 pub trait Duplex: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Duplex for S {}
 
@@ -42,8 +42,8 @@ pub struct ConnectionHandler {
 }
 
 impl ConnectionHandler {
-    /// Serves requests until the client disconnects, a timeout expires, or the server stops and the running request is
-    /// answered.
+    /// Serves requests until the client disconnects, a timeout expires, or the server stops and the running request
+    /// has completed.
     pub async fn serve<S, B>(
         mut self,
         stream: Box<dyn Duplex>,
@@ -84,14 +84,13 @@ impl ConnectionHandler {
                 activity.check_timeouts(&self.limits, Instant::now()),
                 closing_since,
             ) {
-                // The head reader refuses the head when the connection is polled next, which tells the client the
-                // reason.
+                // On the next poll, the head reader rejects the head with an error that the client can see.
                 (TimeoutCheck::Close(CloseReason::Head), None) if annotations.is_in_head() => {
                     annotations.expire();
                     closing_since = Some(Instant::now());
                     CLOSE_GRACE_PERIOD
                 }
-                // Close without a response, because this client does not read.
+                // Close without a response, because this client is not reading.
                 (TimeoutCheck::Close(reason @ (CloseReason::Head | CloseReason::Reader)), _) => {
                     tracing::debug!(?reason, "connection ended");
                     return;
@@ -126,7 +125,7 @@ impl ConnectionHandler {
 /// The response future of a cloned service, which first waits until the clone is ready.
 type ClonedServiceFuture<S> = Oneshot<S, Request<Incoming>>;
 
-/// Records in the activity of a connection when its requests begin and end.
+/// Records the start and end of each request in the connection's [`ConnectionActivity`].
 struct TrackedService<S> {
     inner: Mutex<S>,
     activity: Arc<ConnectionActivity>,

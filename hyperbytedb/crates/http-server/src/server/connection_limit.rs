@@ -12,9 +12,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::activity::ConnectionActivity;
 use super::metrics;
 
-/// The time to wait for idle connections to close before more of them are asked.
+/// The time to wait for idle connections to close before closing more of them.
 const IDLE_CLOSE_WAIT: Duration = Duration::from_millis(100);
-/// One in this many connections is asked to close at once. This avoids a scan of all connections for each new one.
+/// Idle connections are closed in batches of the limit divided by this, to avoid a full scan per new connection.
 const IDLE_CLOSE_DIVISOR: usize = 256;
 
 /// Permits for connections.
@@ -46,7 +46,7 @@ impl ConnectionLimit {
         })
     }
 
-    /// Waits for a permit. If none is available, the connections that have been idle for longest are asked to close.
+    /// Waits for a permit. If none is available, the longest-idle connections are asked to close.
     /// Until one does, new connections wait in the system's accept queue.
     pub async fn acquire(self: &Arc<Self>) -> ConnectionPermit {
         loop {
@@ -78,7 +78,7 @@ impl ConnectionLimit {
         self.connections_max
     }
 
-    /// Asks the connections that have been idle for longest to close.
+    /// Asks the longest-idle connections to close.
     pub fn close_idle(&self) {
         let open = self.open.lock();
         let mut idle: Vec<(Instant, &Arc<ConnectionActivity>)> = open

@@ -1,4 +1,4 @@
-//! The limit of open files and sockets.
+//! The limit on open files and sockets.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

@@ -8,11 +8,11 @@ use rustls::ServerConfig;
 
 use super::metrics::CERTIFICATE_EXPIRES;
 
-/// TLS for new connections.
+/// The TLS configuration for new connections.
 #[derive(Clone)]
 pub struct TlsState {
     pub config: Arc<ServerConfig>,
-    /// In seconds since 1970.
+    /// The expiry time of the certificates, in seconds since 1970.
     expires: i64,
 }
 

@@ -18,7 +18,7 @@ impl UnixSocket {
     /// Listens on a path and creates its directory if necessary. A stale socket of an earlier process is replaced.
     ///
     /// # Errors
-    /// When another process listens on the socket, the path holds something else, or the system refuses.
+    /// When another process listens on the socket, the path is not a socket, or binding fails.
     pub fn bind(path: impl AsRef<Path>) -> io::Result<Self> {
         let path = path.as_ref().to_path_buf();
         if let Some(directory) = path.parent() {
@@ -39,7 +39,7 @@ impl UnixSocket {
         Ok(Self { listener, path })
     }
 
-    /// Accepts the next connection; waits for ever if there is no socket.
+    /// Accepts the next connection; waits forever if there is no socket.
     ///
     /// # Errors
     /// When the system lacks the resources for a connection.

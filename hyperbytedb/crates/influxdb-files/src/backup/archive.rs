@@ -1,7 +1,7 @@
 //! The archive of a shard in one backup: a tar file of TSM files and tombstones, compressed if the backup is portable.
 //!
-//! TSM files need random access, so they are unpacked. The unpacked files have no names, so that nothing is left behind,
-//! however the process ends.
+//! TSM files need random access, so they are unpacked. They go into anonymous temporary files, so that nothing is left
+//! behind even if the process crashes.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -14,34 +14,34 @@ use crate::tombstones::Tombstones;
 use crate::tsm::{TsmFile, TsmId};
 use crate::{Corruption, CorruptionKind, Error};
 
-/// The unit of a tar file. Each member has a header of this size, and two of zeros end the file.
+/// The tar block size. Each member has a one-block header, and two zero blocks end the file.
 const TAR_BLOCK_BYTES: u64 = 512;
 
 #[derive(Debug, Clone)]
 pub(crate) struct ShardArchive {
     pub path: PathBuf,
-    /// The size before compression. The manifest of InfluxDB Enterprise may have that of the file instead.
+    /// The uncompressed size. An InfluxDB Enterprise manifest may list the compressed size instead.
     pub bytes: u64,
-    /// The same for archives that were made with the same options.
+    /// Groups the archives that were made with the same backup options.
     pub backup_key: String,
     /// In nanoseconds since 1970.
     pub taken_at: i64,
     pub is_from_newest_backup: bool,
-    /// Whether its number shows that the previous archive of the shard has been removed.
+    /// Whether its sequence number shows that the previous archive of the shard has been removed.
     pub follows_gap: bool,
     pub head: ArchiveHead,
-    /// The modification time of the oldest file known to be in the same backup. `-since` left out no later one.
+    /// The oldest known modification time of a file in the same backup. `-since` cannot have skipped a newer file.
     pub oldest_in_backup: Option<u64>,
 }
 
-/// How an archive begins. Its members are in the order of their names.
+/// The first content of an archive, whose members are sorted by name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ArchiveHead {
     Empty,
     Tsm(TsmStamp),
     /// Tombstones for a TSM file that is not in the archive, which only `-since` causes.
     Tombstones,
-    /// Unpacking will report the reason.
+    /// The archive cannot be read; unpacking it will report the reason.
     Unreadable,
 }
 
@@ -57,7 +57,7 @@ pub(crate) struct TsmStamp {
 /// An unpacked TSM file.
 #[derive(Debug)]
 pub(super) struct UnpackedTsm {
-    /// For messages.
+    /// The path to show in messages.
     pub path: PathBuf,
     pub stamp: TsmStamp,
     pub file: File,
@@ -72,7 +72,7 @@ impl UnpackedTsm {
 
 #[derive(Debug, Default)]
 pub(super) struct UnpackedArchive {
-    /// Without their tombstones.
+    /// The TSM files, with their tombstones not yet attached.
     pub tsm: BTreeMap<TsmId, UnpackedTsm>,
     pub tombstones: BTreeMap<TsmId, (PathBuf, Tombstones)>,
     pub corruptions: Vec<Corruption>,
@@ -82,7 +82,7 @@ pub(super) struct UnpackedArchive {
 enum UnpackError {
     Tar(io::Error),
     Scratch(io::Error),
-    /// The directory that a member is in.
+    /// A member belongs to another shard; holds the member's directory.
     OtherShard(PathBuf),
 }
 
@@ -129,7 +129,7 @@ impl ArchiveHead {
 }
 
 impl ShardArchive {
-    /// Whether the first TSM file is all that the archive has.
+    /// Whether the archive contains only its first TSM file.
     pub fn has_one_file(&self) -> bool {
         let size = |stamp: TsmStamp| stamp.bytes.div_ceil(TAR_BLOCK_BYTES) + 3;
         self.head.stamp().map(size) == Some(self.bytes / TAR_BLOCK_BYTES)
@@ -137,8 +137,8 @@ impl ShardArchive {
 
     /// Unpacks the files of the shard `DATABASE/POLICY/ID`.
     ///
-    /// The names of series have no checksum but that of gzip, so nothing of a compressed archive is used unless all of it
-    /// is intact. From an uncompressed archive, the files before the corruption are used.
+    /// Only the gzip checksum protects series names, so a compressed archive is used only if it is fully intact.
+    /// From an uncompressed archive, the files before the corruption are used.
     pub(super) fn unpack(
         &self,
         shard: &Path,
@@ -299,7 +299,7 @@ impl TarStream {
         })
     }
 
-    /// Reads what follows the first block of zeros. The tar library stops there, before gzip has compared its checksum
+    /// Reads what follows the first block of zeros. The tar library stops there, before gzip has verified its checksum
     /// and length, and it also accepts a file that is truncated between two members.
     fn read_tar_end(&mut self) -> io::Result<()> {
         let start = self.position;

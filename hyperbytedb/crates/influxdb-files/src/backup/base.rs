@@ -1,12 +1,12 @@
-//! Finds shards whose oldest archive may be only a part of them.
+//! Finds shards whose oldest archive may be incomplete.
 //!
 //! A shard's first TSM file has generation 1, and only a compaction or the deletion of all its points removes it. So an
 //! archive that is empty, or that begins with a later file which no compaction wrote, has a gap. Either points were
 //! deleted, or `-since`, `-start` or `-end` left them out, and the archive looks the same in both cases.
 //!
-//! The other shards of the backup decide. `-since` leaves out the oldest files, and `-start` and `-end` the shards at
-//! either end of time. A backup counts as full only if none of its gaps could have come about that way. Otherwise all of
-//! them are reported, because treating a partial shard as complete would delete points at the destination.
+//! The other shards of the backup break the tie. `-since` omits the oldest files, and `-start` and `-end` omit the
+//! earliest and latest shards. A backup counts as full only if these options cannot explain any of its gaps. Otherwise
+//! all gaps are reported, because treating a partial shard as complete would delete points at the destination.
 
 use std::collections::{HashMap, HashSet};
 
@@ -14,7 +14,7 @@ use super::archive::{ArchiveHead, ShardArchive};
 use crate::schema::ShardMeta;
 use crate::tsm::TsmId;
 
-/// Sets of shard IDs.
+/// The IDs of the shards that are affected by gaps.
 #[derive(Debug, Default)]
 pub(super) struct GapAssessment {
     /// Shards whose oldest archive has a gap that deletes do not explain.
@@ -60,7 +60,7 @@ pub(super) fn assess(
     assessment
 }
 
-/// Whether an archive has the first file that its shard ever had. `-since` then left out nothing.
+/// Whether an archive has the first file that its shard ever had. If so, `-since` omitted nothing.
 pub(super) fn has_first_file(head: ArchiveHead) -> bool {
     head.stamp().is_some_and(|stamp| stamp.id == TsmId::FIRST)
 }
@@ -73,7 +73,7 @@ fn has_gap(head: ArchiveHead) -> bool {
     }
 }
 
-/// Whether the rest of a backup shows that no option caused the gap of a shard.
+/// Whether the other shards of a backup show that a delete, not a backup option, caused the gap in a shard.
 fn is_deletion(shard: &ShardMeta, head: ArchiveHead, backup: &[(&ShardMeta, ArchiveHead)]) -> bool {
     let others = || {
         backup

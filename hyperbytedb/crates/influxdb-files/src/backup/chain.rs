@@ -1,15 +1,15 @@
 //! Rebuilds the files of a shard from its archives in several backups.
 //!
-//! `-since` takes the files that were modified after a time, and nothing records which files were removed. An old file
-//! that is kept wrongly brings deleted points back, since a compaction drops the tombstones with the points. So a file
-//! that the next archive lacks is dropped if
+//! `-since` copies the files that were modified after a given time, and nothing records which files were removed.
+//! Keeping an obsolete file resurrects deleted points, since a compaction drops the tombstones with the points. So a
+//! file that is absent from the next archive is dropped if
 //!
 //! - that backup has an older file, so that `-since` would not have left it out;
-//! - a new file has its generation, or the shard has started over with lower generations;
-//! - a compaction has merged it into a later generation, which only the points can show ([`infer_fate`]).
+//! - a new file has the same generation, or the shard has started over with lower generations;
+//! - it was compacted into a later generation, which only the points can show ([`infer_fate`]).
 //!
-//! If the points leave it open, the file is kept and reported. A file whose points were all deleted leaves no trace, so a
-//! directory with several backups always has a warning.
+//! If the points are inconclusive, the file is kept and reported. A file whose points were all deleted leaves no trace,
+//! so a directory with several backups always causes a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ use crate::{Corruption, CorruptionKind, Error};
 /// The archives of a shard that are needed to read it.
 #[derive(Debug, Clone)]
 pub(crate) struct ArchiveChain {
-    /// The newest one comes last.
+    /// Sorted oldest first.
     archives: Vec<ShardArchive>,
     lacks_base: bool,
     scratch_dir: PathBuf,
@@ -44,7 +44,7 @@ impl ArchiveChain {
             .rposition(|archive| has_first_file(archive.head));
         archives.drain(..last_full_index.unwrap_or(0));
         let lacks_base = lacks_base || archives.iter().any(lacks_predecessor);
-        // Daily full backups repeat the one file of each cold shard.
+        // Daily full backups contain the same single file for each cold shard.
         let repeats =
             |pair: &&[ShardArchive]| pair[0].has_one_file() && pair[0].head == pair[1].head;
         let repeated = archives.windows(2).take_while(repeats).count();
@@ -114,7 +114,7 @@ impl ShardState {
             .filter(is_new)
             .map(|member| member.stamp.id)
             .collect();
-        // A restart of InfluxDB skips one generation. More belong to a backup that is not here.
+        // A restart of InfluxDB skips one generation. A larger gap means that a backup is missing.
         if let (Some(last), Some(first)) = (self.members.keys().next_back(), new_ids.first())
             && !first.is_compacted()
             && first.generation > last.generation.saturating_add(2)
@@ -130,14 +130,14 @@ impl ShardState {
         self.corruptions.append(&mut next.corruptions);
         for (id, (path, tombstones)) in next.tombstones {
             match self.members.get_mut(&id) {
-                // A tombstone file only grows, so the later one has all.
+                // A tombstone file only grows, so the later one contains all earlier entries.
                 Some(member) => member.tombstones = tombstones,
                 None => self.report(&path.with_extension("tsm"), CorruptionKind::BaseMissing),
             }
         }
     }
 
-    /// Drops the files that names and modification times show to be gone, and those that `next` has again.
+    /// Drops the files that were removed, judging by names and modification times, and those that `next` also contains.
     fn drop_replaced(
         &mut self,
         next: &UnpackedArchive,
@@ -158,8 +158,8 @@ impl ShardState {
         });
     }
 
-    /// Drops the files that a compaction has merged into the files of `generation`. It takes adjacent generations, up
-    /// to that one.
+    /// Drops the files that were compacted into `generation`. The inputs of a compaction are consecutive generations,
+    /// ending with that one.
     fn drop_compacted(&mut self, next: &UnpackedArchive, generation: u64) {
         let outputs = next
             .tsm
@@ -198,21 +198,21 @@ impl ShardState {
     }
 }
 
-/// What a compaction into a later generation has done with a file.
+/// The effect on a file of a compaction into a later generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CompactionFate {
-    /// Nothing.
+    /// The file was not an input.
     Untouched,
-    /// It does not matter: the output has a value for each of its points.
+    /// The output has a value for each of the file's points, so the file is not needed either way.
     Redundant,
     /// It was an input, and so were all files after it. Points that the output lacks were deleted.
     Compacted,
-    /// Either some of its points were written again, or the others were deleted.
+    /// Either some of its points were rewritten, or it was an input and its other points were deleted.
     Unknown,
 }
 
-/// `previous_fate` is the fate of the file before this one. InfluxDB compacts lower levels first, so a file of a lower level
-/// than the output outlives the compaction only while another one is running.
+/// `previous_fate` is the fate of the preceding file. InfluxDB compacts lower levels first, so a file with a lower
+/// level than the output survives the compaction only while another compaction is running.
 fn infer_fate(
     overlap: Option<Overlap>,
     is_lower_level: bool,

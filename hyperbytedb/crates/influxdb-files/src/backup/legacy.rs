@@ -1,6 +1,5 @@
 //! `influxd backup` without `-portable`: `meta.NN`, and `DATABASE.POLICY.SHARD.NN` for each shard, where NN counts the
-//! backups of that file in the directory. Nothing tells which files were made together, or when, except for their
-//! modification times.
+//! backups of that file in the directory. Only modification times show which files were made together, and when.
 
 use std::collections::HashMap;
 use std::fs;
@@ -16,7 +15,7 @@ const MAGIC: u64 = 0x5959_0101;
 
 const NO_CHECKSUM_WARNING: &str = "a backup made without -portable has no checksum over the names of series and fields, so corruption in them may go unnoticed";
 
-/// The names of the copies of `meta.db`. The newest one comes last.
+/// The names of the copies of `meta.db`, oldest first.
 pub(super) fn meta_files(names: &[String]) -> Vec<&String> {
     let number = |name: &&String| name.strip_prefix("meta.")?.parse::<u32>().ok();
     let mut files: Vec<&String> = names.iter().filter(|name| number(name).is_some()).collect();
@@ -52,7 +51,7 @@ pub(super) fn open(directory: &Path, names: &[String]) -> Result<BackupContents,
         let file = metadata(&path)?;
         archives.push(ShardArchive {
             bytes: file.len(),
-            // Each backup is of one database.
+            // Each legacy backup covers one database.
             backup_key: databases
                 .get(&shard)
                 .map(|name| (*name).clone())
@@ -98,7 +97,7 @@ fn extract_meta_db(bytes: &[u8]) -> Result<&[u8], CorruptionKind> {
     let (content, rest) = rest
         .split_at_checked(header as u64 as usize)
         .ok_or(CorruptionKind::Truncated)?;
-    // The length of a description of the node follows, and then that. It shows whether the first length was right.
+    // A length-prefixed node description follows. Its length confirms that the first length was correct.
     let (length, node) = rest.split_first_chunk().ok_or(CorruptionKind::Truncated)?;
     if u64::from_be_bytes(*length) != node.len() as u64 {
         return Err(CorruptionKind::InvalidEncoding);
@@ -106,7 +105,7 @@ fn extract_meta_db(bytes: &[u8]) -> Result<&[u8], CorruptionKind> {
     Ok(content)
 }
 
-/// The numbers of the shard and of the backup. Names of databases and policies may have dots.
+/// Parses the shard ID and the backup number from a file name. Database and policy names may contain dots.
 fn parse_archive_name(name: &str) -> Option<(u64, u32)> {
     let mut parts = name.rsplitn(3, '.');
     let backup = parts.next()?.parse().ok()?;

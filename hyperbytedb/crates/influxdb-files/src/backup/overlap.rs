@@ -9,7 +9,7 @@ use crate::tsm::TsmFile;
 use crate::wal::ShardWal;
 use crate::{FieldType, Values};
 
-/// Values that were overwritten with different ones are in neither count.
+/// Counts of equal and absent points. Points that were overwritten with a different value are in neither count.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Overlap {
     pub equal: u64,

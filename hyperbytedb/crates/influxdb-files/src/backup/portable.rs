@@ -1,4 +1,4 @@
-//! `influxd backup -portable`: files whose names start with the time of the backup. `*.manifest` names the others.
+//! `influxd backup -portable`: files whose names start with the time of the backup. `*.manifest` lists the others.
 
 use std::collections::{HashMap, HashSet};
 use std::fs;
@@ -20,7 +20,7 @@ const MANIFEST: &str = ".manifest";
 #[derive(Debug, Deserialize)]
 struct Manifest {
     meta: MetaFile,
-    /// Go writes `null` for none. The attribute makes the member required nevertheless.
+    /// Go writes `null` for an empty list. The attribute still requires the member to be present.
     #[serde(deserialize_with = "Option::deserialize")]
     files: Option<Vec<ShardFile>>,
 }
@@ -45,7 +45,7 @@ pub(super) fn has_manifest(names: &[String]) -> bool {
     names.iter().any(|name| name.ends_with(MANIFEST))
 }
 
-/// Reads the schema of the newest backup, and finds the archives of shards in all that are in the directory.
+/// Reads the schema of the newest backup, and finds the shard archives of all backups in the directory.
 pub(super) fn open(directory: &Path, names: &[String]) -> Result<BackupContents, Error> {
     let manifests = names.iter().filter(|name| name.ends_with(MANIFEST));
     let manifests = manifests.map(|name| Ok((name, read_manifest(&directory.join(name))?)));
@@ -140,7 +140,7 @@ fn read_meta(directory: &Path, file: &MetaFile) -> Result<MetaDb, Error> {
     schema::read(&data).map_err(metadata_corrupt(&path))
 }
 
-/// The second in which a backup began, which is the name of its manifest unless someone has renamed it.
+/// The start time of a backup, from the name of its manifest, or from its modification time if it was renamed.
 fn taken_at(directory: &Path, manifest: &str) -> Result<i64, Error> {
     let time = NaiveDateTime::parse_from_str(manifest, "%Y%m%dT%H%M%SZ.manifest");
     if let Some(time) = time

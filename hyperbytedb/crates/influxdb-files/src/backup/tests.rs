@@ -10,14 +10,14 @@ use crate::{CorruptionKind, Dataset, Error, UnreadReason, encode};
 /// A file in an archive: its name, its modification time in seconds, and its content.
 type TarMember = (String, u64, Vec<u8>);
 
-/// Later than all shards.
+/// A modification time later than the time range of every shard.
 const LATE_MTIME: u64 = 10_000_000;
 
 fn file(shard: u64, name: &str, values: &[i64]) -> TarMember {
     (format!("{name}.tsm"), LATE_MTIME, tsm(shard, values))
 }
 
-/// Deletes the value of shard 1 that has this last digit.
+/// A tombstone file that deletes the value in shard 1 whose last digit is `digit`.
 fn tombstone(name: &str, digit: i64) -> TarMember {
     let content = encode::tombstones(&[("m#!~#v", DAY + digit, DAY + digit)]);
     (format!("{name}.tombstone"), LATE_MTIME, content)
@@ -87,7 +87,7 @@ fn read(dataset: &Dataset, index: usize) -> (Vec<i64>, Vec<CorruptionKind>) {
     )
 }
 
-/// Shard 1 from several backups, which must be the same in both formats.
+/// Reads shard 1 from a chain of backups, and checks that both backup formats give the same result.
 fn read_chain(archives: &[Vec<TarMember>]) -> (Vec<i64>, Vec<CorruptionKind>) {
     let (portable, legacy) = (TestDirectory::new(), legacy());
     for (number, members) in archives.iter().enumerate() {
@@ -124,7 +124,7 @@ fn increments_apply_writes_deletes_and_compactions() {
             vec![tombstone("1-1", 1), file(1, "2-2", &[5])],
             vec![2, 3, 5],
         ),
-        // All was deleted, and after a restart the generations begin again.
+        // Everything was deleted, and after a restart the generations begin again.
         (vec![file(1, "1-1", &[7])], vec![7]),
     ] {
         assert_eq!(read_chain(&[base.clone(), increment]), (expected, vec![]));
@@ -268,7 +268,7 @@ fn backups_of_two_servers_are_rejected() {
 #[test]
 fn truncated_plain_archive_yields_complete_files() {
     let archive = tar(1, &[file(1, "1-1", &[1]), file(1, "2-1", &[2])]);
-    // Between two members, and inside of the second.
+    // Truncated between two members, and inside the second.
     for length in [1024, 1024 + 512 + 20] {
         let directory = legacy();
         directory.write("my.db.autogen.00001.00", &archive[..length]);

@@ -1,4 +1,4 @@
-//! Booleans: their number, then a bit for each, from the high end of each byte.
+//! Booleans: a count, then one bit per value, most significant bit first.
 
 use super::{strip_header, take_varint};
 use crate::CorruptionKind;

@@ -1,4 +1,4 @@
-//! Floats: the bits in which each differs from the one before it, as in Facebook's Gorilla (Pelkonen et al., 2015).
+//! Floats: each is XORed with its predecessor, as in Facebook's Gorilla (Pelkonen et al., 2015).
 //! A NaN marks the end, so NaN cannot be stored as a value.
 
 use super::{strip_header, take_word};
@@ -16,7 +16,7 @@ pub(crate) fn decode(
     values.clear();
     let mut rest = strip_header(bytes)?;
     let first = take_word(&mut rest)?;
-    // The end needs more bits than a value, which has one at least.
+    // Every value takes at least one bit, and the end marker takes more.
     if count > rest.len() * 8 {
         return Err(CorruptionKind::CountMismatch);
     }
@@ -46,16 +46,16 @@ pub(crate) fn decode(
 
 struct GorillaDecoder<'a> {
     bytes: &'a [u8],
-    /// The next bit.
+    /// The offset of the next bit.
     position: usize,
     value: u64,
-    /// How many low bits did not change, and how many above them are stored.
+    /// The number of unchanged low bits, and the number of stored bits above them.
     trailing_zeros: u32,
     significant_bits: u32,
 }
 
 impl GorillaDecoder<'_> {
-    /// Moves to the next value. After the end of the bytes come zeros, which repeat the value.
+    /// Moves to the next value. Bits past the end of the input read as zeros, which repeat the value.
     #[inline(always)]
     fn advance(&mut self) -> Result<(), CorruptionKind> {
         let bits = self.peek();
@@ -86,7 +86,7 @@ impl GorillaDecoder<'_> {
         Ok(())
     }
 
-    /// The next bits from the high end, 57 at least.
+    /// Returns at least the next 57 bits, aligned to the high end of the word.
     #[inline(always)]
     fn peek(&self) -> u64 {
         let start = self.position / 8;
@@ -97,7 +97,7 @@ impl GorillaDecoder<'_> {
         word << (self.position % 8)
     }
 
-    /// The next `size` bits where they may be more than 57.
+    /// Returns the next `significant_bits` bits, which may be more than 57.
     fn peek_wide(&self) -> u64 {
         let start = self.position / 8;
         let next = self.bytes.get(start + 8).copied().unwrap_or(0);
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn decodes_known_bit_stream() {
-        // 1.0; again; then 2.0, which changes bits 52 to 62; then the end, which changes bits 0 to 62.
+        // 1.0 twice; then 2.0, which changes bits 52 to 62; then the end marker, which changes bits 0 to 62.
         let first = 1.0_f64.to_bits();
         let next = 2.0_f64.to_bits() ^ first;
         let end = END_MARKER ^ 2.0_f64.to_bits();

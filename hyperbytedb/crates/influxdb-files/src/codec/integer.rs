@@ -1,5 +1,5 @@
-//! Integers: as differences whose lowest bit is the sign; the first is the difference from zero. Unsigned integers
-//! are stored as the signed ones with the same bits.
+//! Integers: zigzag-encoded deltas, the first one relative to zero. Unsigned integers are stored as the signed
+//! integers with the same bits.
 
 use super::{
     PACKED, RAW, RUN_LENGTH, simple8b, split_header, take_varint, take_word, words, zigzag,
@@ -70,7 +70,7 @@ mod tests {
     fn decodes_raw_run_length_and_packed_integers() {
         let raw = [&[0][..], &[0xff; 8], &[0; 7], &[1]].concat();
         assert_eq!(decoded(&raw, 2), Ok(vec![i64::MIN, i64::MAX]));
-        // 5, and then three times one less.
+        // 5, followed by three deltas of -1.
         let repeated = [&[0x20][..], &[0; 7], &[10, 1, 3]].concat();
         assert_eq!(decoded(&repeated, 4), Ok(vec![5, 4, 3, 2]));
         assert_eq!(decoded(&repeated, 3), Err(CorruptionKind::CountMismatch));

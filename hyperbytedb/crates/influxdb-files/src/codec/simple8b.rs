@@ -1,10 +1,10 @@
-//! simple8b: a word of 64 bits holds as many small numbers as fit. Its four high bits say how many and how wide;
+//! simple8b: packs as many small numbers as fit into a 64-bit word. The four high bits select their count and width;
 //! the first number is in the lowest bits.
 
 use super::{MAX_BLOCK_VALUES, words};
 use crate::CorruptionKind;
 
-/// How many numbers a word holds, by its four high bits.
+/// The count of numbers in a word, indexed by its four high bits.
 const COUNTS: [u8; 16] = [240, 120, 60, 30, 20, 15, 12, 10, 8, 7, 6, 5, 4, 3, 2, 1];
 
 /// How many numbers `packed` holds.
@@ -18,7 +18,7 @@ pub(super) fn count(packed: &[u8]) -> Result<usize, CorruptionKind> {
     Ok(count)
 }
 
-/// Unpacks the numbers of `packed`, of which there must be as many as `numbers` has room for.
+/// Unpacks `packed` into `numbers`, whose length must equal the count of packed numbers.
 pub(super) fn unpack(packed: &[u8], numbers: &mut [i64]) -> Result<(), CorruptionKind> {
     let mut rest = numbers;
     for word in words(packed)? {

@@ -1,4 +1,4 @@
-//! Strings: the length and the bytes of each, all compressed by Snappy.
+//! Strings: each is prefixed with its length, and the whole block is compressed with Snappy.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use crate::{CorruptionKind, Strings};
 /// The maximum total size of a block's strings: half the range of an offset, so that two blocks fit together.
 pub(crate) const MAX_BLOCK_BYTES: usize = Strings::MAX_BYTES / 2;
 
-/// Decodes `count` strings with the help of a buffer. Returns how many were not UTF-8.
+/// Decodes `count` strings, using `buffer` as scratch space. Returns the number of invalid UTF-8 strings.
 pub(crate) fn decode(
     bytes: &[u8],
     count: usize,
@@ -38,7 +38,7 @@ pub(crate) fn decode(
     }
 }
 
-/// Appends a string, which may grow to three times its size where it is not UTF-8. Returns whether it was.
+/// Appends a string, replacing invalid UTF-8, which can triple its size. Returns true if it was valid.
 pub(crate) fn push(values: &mut Strings, value: &[u8]) -> bool {
     let text = lossy_utf8(value);
     values.push(&text);

@@ -1,4 +1,4 @@
-//! Times: nanoseconds since 1970, as differences, which may be divided by a power of ten.
+//! Timestamps: nanoseconds since 1970, stored as deltas that may be divided by a power of ten.
 
 use super::{
     MAX_BLOCK_VALUES, PACKED, RAW, RUN_LENGTH, simple8b, split_header, take_varint, take_word,
@@ -6,11 +6,11 @@ use super::{
 };
 use crate::CorruptionKind;
 
-/// Decodes the times of a block, which say how many values it has.
+/// Decodes the timestamps of a block. Their count determines the number of values.
 pub(crate) fn decode(bytes: &[u8], times: &mut Vec<i64>) -> Result<(), CorruptionKind> {
     times.clear();
     let (encoding, mut rest) = split_header(bytes)?;
-    // No more than 10^15 fits into the four bits.
+    // The exponent has four bits, so the scale is at most 10^15.
     let scale = 10_u64.pow(u32::from(encoding & 15));
     match encoding >> 4 {
         RAW => {
@@ -65,7 +65,7 @@ mod tests {
     fn decodes_raw_run_length_and_packed_times() {
         let raw = [&[0][..], &[0; 7], &[5], &[0x80, 0, 0, 0, 0, 0, 0, 0]].concat();
         assert_eq!(decoded(&raw), Ok(vec![5, i64::MIN + 5]));
-        // A time each second, 300 of them.
+        // 300 timestamps, one second apart.
         let repeated = [&[0x29][..], &[0; 7], &[9], &[1, 0xac, 2]].concat();
         let times = decoded(&repeated).expect("times");
         assert_eq!(times.len(), 300);

@@ -1,5 +1,5 @@
-//! Finds a running InfluxDB by its open files. It takes no lock, but keeps its TSM files, WAL segments and series files
-//! open. Only Linux shows them, and only to the server's user and to root.
+//! Finds a running InfluxDB by its open files. InfluxDB takes no lock, but keeps its TSM files, WAL segments and
+//! series files open. Only Linux exposes them, and only to the server's user and to root.
 
 use std::collections::HashMap;
 use std::fs;
@@ -9,7 +9,7 @@ use std::path::Path;
 /// A device and an inode. Paths would differ if the server runs in a container.
 type FileId = (u64, u64);
 
-/// Files lie at `DATABASE/POLICY/SHARD/FILE` and `DATABASE/_series/PARTITION/FILE`.
+/// Files are at `DATABASE/POLICY/SHARD/FILE` and `DATABASE/_series/PARTITION/FILE`.
 const DEPTH: usize = 4;
 
 /// The process ID of an `influxd` that has a file below one of `directories` open.

@@ -9,7 +9,7 @@ use crate::{Values, encode};
 const TSM: &str = "data/db/autogen/1/000000001-000000001.tsm";
 const WAL: &str = "wal/db/autogen/1/_00001.wal";
 
-/// A server with these shards in `meta.db`, of which the first has a TSM file.
+/// A server directory whose `meta.db` lists these shards. Shard 1 has a TSM file.
 fn server(shards: &[u64]) -> TestDirectory {
     let directory = TestDirectory::new();
     directory.write("meta/meta.db", meta(&[("db", shards)]).encode_to_vec());

@@ -135,7 +135,7 @@ pub struct UserPrivilege {
     pub privilege: i32,
 }
 
-/// Of `cmd/influxd/backup_util/internal/backup_util.proto`.
+/// From `cmd/influxd/backup_util/internal/backup_util.proto`.
 #[derive(Clone, PartialEq, Message)]
 pub struct PortableData {
     #[prost(bytes = "vec", required, tag = "1")]

@@ -9,7 +9,7 @@ use super::*;
 use crate::encode::{self, Block};
 use crate::{Column, CorruptionKind, FieldType, Values};
 
-/// A shard in directories of its own.
+/// A shard in temporary directories.
 struct TestShard(TempDir);
 
 impl TestShard {
@@ -224,11 +224,11 @@ fn vanished_file_is_error() {
 /// The writes and deletes of one TSM file or WAL segment.
 #[derive(Debug, Clone)]
 struct FileSpec {
-    /// Values by field, at some of the times below 40.
+    /// For each field, the timestamps (all below 40) at which it has a value.
     fields: [Vec<i64>; 3],
-    /// Later deletes from the file.
+    /// Deletes applied after the writes, as field index and time range.
     deleted: Vec<(usize, Range<i64>)>,
-    /// How many values a block has.
+    /// The number of values per block.
     block_size: usize,
 }
 

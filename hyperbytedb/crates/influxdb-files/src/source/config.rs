@@ -17,14 +17,14 @@ pub(super) struct InfluxConfig {
 }
 
 impl InfluxConfig {
-    /// Relative directories are taken from the file's directory, since that of the server is not known.
+    /// Relative paths are resolved against the file's directory, since the server's working directory is unknown.
     pub fn read(path: &Path) -> Result<Self, Error> {
         if fs::metadata(path).map_err(Error::read(path))?.len() > MAX_BYTES {
             return Err(invalid(path, "it is too large".to_string()));
         }
         let bytes = fs::read(path).map_err(Error::read(path))?;
         let text = String::from_utf8_lossy(&bytes);
-        // Only the message: the whole error quotes the line, which may hold a secret.
+        // Use only the message: the full error quotes the line, which may contain a secret.
         let table: toml::Table = toml::from_str(text.trim_start_matches('\u{feff}'))
             .map_err(|error| invalid(path, error.message().trim().to_string()))?;
         let directory = |section: &str, key: &str| {

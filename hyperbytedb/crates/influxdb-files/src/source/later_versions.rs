@@ -20,7 +20,7 @@ pub(super) fn reject(path: &Path) -> Result<(), Error> {
     Err(Error::UnsupportedVersion { path, version })
 }
 
-/// InfluxDB 2 keeps its metadata in a Bolt file, beside the directory `engine` and in each backup.
+/// InfluxDB 2 keeps its metadata in a Bolt file, next to the `engine` directory and in each backup.
 fn is_v2(path: &Path, names: &[String]) -> bool {
     let is_bolt = |name: &String| name.ends_with(".bolt") || name.ends_with(".bolt.gz");
     let mut parents = path.ancestors().take(2);

@@ -1,4 +1,4 @@
-//! The index of a TSM file, read key by key: it may be larger than the memory.
+//! The index of a TSM file, read key by key, because it may not fit into memory.
 
 use std::fs::File;
 
@@ -9,7 +9,7 @@ use crate::{Corruption, CorruptionKind, FieldType};
 /// The maximum number of entries of one key that are in memory at a time.
 const MAX_BUFFERED_ENTRIES: u16 = 256;
 
-/// Where a block is, and what its first and last times are.
+/// The location and time range of a block.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct IndexEntry {
     pub min_time: i64,
@@ -29,7 +29,7 @@ impl IndexEntry {
             min_time: word(entry, 0) as i64,
             max_time: word(entry, 8) as i64,
             offset: word(entry, 16),
-            // Its last four bytes are the lower half of this word.
+            // The last four bytes of the entry are the lower half of this word.
             size: word(entry, 20) as u32,
         })
     }
@@ -42,9 +42,9 @@ pub(crate) struct IndexCursor {
     key: Vec<u8>,
     field_type: Option<FieldType>,
     entries: Vec<IndexEntry>,
-    /// Where entries that are not in `entries` start, and how many there are.
+    /// The offset and count of the entries that are not in `entries`.
     unbuffered: (u64, u16),
-    /// Where the current key starts, where the next one does, and where the last one ends.
+    /// The offsets of the current key, the next key, and the end of the index.
     start: u64,
     next: u64,
     end: u64,
@@ -80,16 +80,16 @@ impl IndexCursor {
         Some((&self.key, self.field_type?))
     }
 
-    /// Where the current key starts.
+    /// The offset of the current key.
     pub fn start(&self) -> u64 {
         self.start
     }
 
-    /// Moves to the next key. After an error there is none, since it is not known where it would start.
+    /// Moves to the next key. An error ends the iteration, since the next key's offset is then unknown.
     pub fn advance(&mut self, file: &File) -> Result<(), CorruptionKind> {
         self.field_type = None;
         self.start = std::mem::replace(&mut self.next, self.end);
-        // Taken, so that an index that ends with an error is not reported again.
+        // Reset it, so that an index that ends with an error is not reported again.
         let unindexed_weight = std::mem::take(&mut self.unindexed_weight);
         if self.start == self.end {
             return if unindexed_weight == 0 {
@@ -139,7 +139,7 @@ impl IndexCursor {
         Ok(())
     }
 
-    /// The blocks of the current key in the file with this number.
+    /// A cursor over the blocks of the current key. `file_index` identifies this file within its shard.
     pub fn blocks(&self, file_index: usize) -> BlockCursor {
         BlockCursor {
             file_index,
@@ -150,7 +150,7 @@ impl IndexCursor {
     }
 }
 
-/// The blocks of one key in one file, in the order of time.
+/// The blocks of one key in one file, sorted by time.
 #[derive(Debug)]
 pub(crate) struct BlockCursor {
     /// The index of the file.

@@ -8,7 +8,7 @@ const WRITE: u8 = 1;
 const DELETE: u8 = 2;
 const DELETE_RANGE: u8 = 3;
 
-/// Whether `bytes` may start with values.
+/// Whether `bytes` start with the type byte of a write entry.
 pub(super) fn is_write(bytes: &[u8]) -> bool {
     bytes.first() == Some(&WRITE)
 }
@@ -134,7 +134,7 @@ impl WalReader {
         Ok(id)
     }
 
-    /// How many values were written up to here.
+    /// The number of values written so far.
     fn next_sequence(&self) -> Result<u32, CorruptionKind> {
         u32::try_from(self.values.len()).map_err(|_| CorruptionKind::TooLarge)
     }

@@ -1,4 +1,4 @@
-//! A flipped bit in a backup is reported, or changes no point.
+//! Tests that a flipped bit in a backup is either reported or changes no point.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use rand::RngExt;
 use crate::server::{InfluxServer, files_below};
 use crate::{MONDAY, PointMap, WEEK, open_path, query_all_points, read, read_dataset, seeded_rng};
 
-/// For each file of both backups.
+/// The number of bit flips tried in each file of both backups.
 const FLIPS_PER_FILE: usize = 150;
 
 #[test]
@@ -60,7 +60,7 @@ fn flipped_bit_in_backup_is_reported_or_harmless() {
     assert!(reported_count > FLIPS_PER_FILE, "{reported_count}");
 }
 
-/// All but most of the padding, and the text of keys in a plain archive, over which there is no checksum.
+/// The offsets to flip. Skips most of the padding, and the key text in a plain archive, which has no checksum.
 fn positions_to_flip(file: &[u8]) -> Vec<usize> {
     let key_length = "cpu,host=h0#!~#f".len();
     let is_in_key = |position: usize| {

@@ -16,7 +16,7 @@ fn fingerprint(path: &Path) -> String {
 fn backup_fingerprint_matches_directory_until_write() {
     let mut server = InfluxServer::start();
     server.query("CREATE DATABASE plant");
-    // Enough noise for a file that is only sampled.
+    // Enough incompressible data that the fingerprint only samples the file.
     let point = |row: i64| format!("m v={}i {}\n", row.wrapping_pow(9), MONDAY + row);
     server.write(
         "plant",
@@ -57,7 +57,7 @@ fn precreated_shard_reads_as_empty() {
     ));
     server.write("plant", "autogen", "m v=1");
     wait_until(|| server.shards().len() == 2);
-    // The server may have precreated the group before it made the directories of the first.
+    // The server may have precreated the group before creating the directories of the first shard.
     server.query("CREATE DATABASE later");
     let expected = query_all_points(&server);
     for path in [

@@ -60,7 +60,7 @@ fn increments_with_base_match_server() {
             if corruptions.is_empty() {
                 assert_same_points(&content, &expected);
             }
-            // Where the files leave it open, only deleted points may come back.
+            // If the files are inconclusive, the only permitted difference is that deleted points reappear.
             assert!(
                 corruptions
                     .iter()

@@ -25,7 +25,7 @@ type PointMap = BTreeMap<[String; 4], BTreeMap<i64, String>>;
 
 const SECOND: i64 = 1_000_000_000;
 const WEEK: i64 = 7 * 86_400 * SECOND;
-/// A Monday, when a shard begins.
+/// A Monday, the day on which shard groups begin.
 const MONDAY: i64 = 2_800 * WEEK + 4 * 86_400 * SECOND;
 
 #[test]
@@ -61,11 +61,11 @@ fn all_values_match_real_influxdb() {
     server.kill();
     let (content, replaced) = read(server.directory());
     assert_same_points(&content, &expected);
-    // A tag and two strings.
+    // One tag value and two string values.
     assert_eq!(replaced, 3);
 }
 
-/// Points of four series from a Monday on, one in so many seconds. Each round has other values and a field of its own.
+/// Points of four series, `seconds` apart, starting on a Monday. Each round has different values and an extra field.
 fn dense_lines(rows: Range<i64>, seconds: i64, round: i64) -> String {
     let lines = rows.flat_map(|row| {
         let time = MONDAY + row * seconds * SECOND;
@@ -97,7 +97,7 @@ fn edge_case_lines() -> String {
     for (week, value) in ["1", "2i", "true", "\"text\"", "5"].iter().enumerate() {
         lines += &format!("\nchange v={value} {}", MONDAY + week as i64 * WEEK);
     }
-    // Most differences are small, and a few are too large to be packed with them.
+    // Most deltas are small, but a few are too large for simple8b packing.
     for row in 0..1_500 {
         let time = row / 500 * 30 * WEEK + row * row;
         lines += &format!("\nirregular v={} {time}", time % 1_013);
@@ -108,8 +108,8 @@ fn edge_case_lines() -> String {
     lines
 }
 
-/// Deletes a hundred points of one series from a row on, the first ones of another, a whole series, and a measurement,
-/// which then comes back with another type.
+/// Deletes 100 points of one series starting at `row`, the first points of another series, a whole series, and a
+/// measurement, which is then recreated with another field type.
 fn delete(server: &InfluxServer, row: i64) {
     let start = MONDAY + row * 10 * SECOND;
     let end = start + 1_000 * SECOND;
@@ -141,7 +141,7 @@ fn query_all_points(server: &InfluxServer) -> PointMap {
             let text = |value: &Value| value.as_str().expect("a text").to_string();
             let tags = series["tags"].as_object().into_iter().flatten();
             let tags = tags.map(|(key, value)| (key.clone(), text(value)));
-            // Tags that another series of the measurement has are empty.
+            // Tags that only other series of the measurement have are returned as empty.
             let tags = tags.filter(|(_, value)| !value.is_empty()).collect();
             let key = series_key(&text(&series["name"]), tags);
             let columns = series["columns"].as_array().expect("columns");
@@ -159,7 +159,7 @@ fn query_all_points(server: &InfluxServer) -> PointMap {
     content
 }
 
-/// `TEST_SEED` tries other cases.
+/// Set `TEST_SEED` to try other cases.
 fn seeded_rng() -> StdRng {
     StdRng::seed_from_u64(test_support::random::seed_or(1))
 }
@@ -181,7 +181,7 @@ fn read_dataset(dataset: &Dataset) -> Result<(PointMap, Vec<Corruption>), Error>
     Ok((content, corruptions))
 }
 
-/// All that is read from intact files, and how many names and strings were not UTF-8.
+/// Reads all points from intact files. Also returns the number of invalid UTF-8 names and strings.
 fn read(path: &Path) -> (PointMap, usize) {
     let dataset = open_path(path).expect("a dataset");
     assert_eq!(dataset.unread, []);

@@ -1,4 +1,4 @@
-//! Names with random escapes are read as InfluxDB shows them.
+//! Tests that names with random escapes are read as InfluxDB shows them.
 
 use rand::RngExt;
 
@@ -20,7 +20,7 @@ fn random_names_unescape_like_influxdb() {
             .map(|_| parts[rng.random_range(..parts.len())])
             .collect::<String>()
     };
-    // InfluxDB refuses most of these in fields, and cannot select a measurement that has one.
+    // InfluxDB refuses most of these in field names, and cannot query a measurement that contains one.
     let doubled = [r"\\,", r"\\ ", r"\\=", r#"\\""#];
     for index in 0..150 {
         let (measurement, field) = (name(&["="]), name(&[]));

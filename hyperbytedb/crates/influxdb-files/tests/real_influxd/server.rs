@@ -1,4 +1,4 @@
-//! A running InfluxDB with its files in a directory of its own.
+//! A running InfluxDB server with its own temporary directory.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -37,7 +37,7 @@ impl InfluxServer {
         )
         .expect("a file");
         let log = fs::File::create(directory.path().join("log")).expect("a log");
-        // A faulty statement once used up all memory of a machine.
+        // Limit the address space: a faulty statement once exhausted a machine's memory.
         let process = Command::new("prlimit")
             .args(["--as=16000000000", "influxd", "run", "-config"])
             .arg(config)
@@ -64,7 +64,7 @@ impl InfluxServer {
         server
     }
 
-    /// The directory with `meta`, `data` and `wal` in it.
+    /// The directory that contains `meta`, `data` and `wal`.
     pub fn directory(&self) -> &Path {
         self.directory.path()
     }
@@ -103,7 +103,7 @@ impl InfluxServer {
         series.flatten().cloned().collect()
     }
 
-    /// For each shard its database, its policy, and a condition for its times.
+    /// Returns the database, the retention policy and a time condition for each shard.
     pub fn shards(&self) -> Vec<[String; 3]> {
         let databases = self.query("SHOW SHARDS");
         let shards = databases
@@ -111,7 +111,7 @@ impl InfluxServer {
             .filter_map(|series| series["values"].as_array());
         let shard = |shard: &Value| {
             let text = |column: usize| shard[column].as_str().expect("a text");
-            // The first and the last shard that there can be have ends that no statement can name.
+            // The outer bounds of the earliest and latest possible shards cannot be written in a statement.
             let start = Some(text(4)).filter(|start| *start > "1677-09-22");
             let end = Some(text(5)).filter(|end| *end < "2262-04-11");
             let start = start.map(|start| format!("time >= '{start}'"));
@@ -122,8 +122,8 @@ impl InfluxServer {
         shards.flatten().map(shard).collect()
     }
 
-    /// All points of a shard, series by series. A field has one type in a measurement of a shard; a statement for more
-    /// would convert its values.
+    /// Returns all points of a shard, by series. A field has a single type only within a shard, so a statement that
+    /// spanned several shards would convert its values.
     pub fn points(&self, database: &str, policy: &str, condition: &str) -> Vec<Value> {
         let measurements = self.query(&format!("SHOW MEASUREMENTS ON {database}"));
         let names = measurements
@@ -144,10 +144,10 @@ impl InfluxServer {
         self.query_as(format, &statements)
     }
 
-    /// Makes a backup in a directory, which may have others, and returns its path.
+    /// Writes a backup to the directory `name`, which may contain earlier backups, and returns its path.
     pub fn backup(&self, name: &str, arguments: &[&str]) -> PathBuf {
         let path = self.directory.path().join(name);
-        // A portable backup overwrites one of the same second.
+        // A portable backup would overwrite another one made in the same second.
         let manifest = || Utc::now().format("%Y%m%dT%H%M%SZ.manifest").to_string();
         wait_until(|| !path.join(manifest()).exists());
         let mut command = Command::new("influxd");
@@ -159,7 +159,7 @@ impl InfluxServer {
         path
     }
 
-    /// Sends a request of HTTP/1.0, whose response comes in one piece and ends with the connection.
+    /// Sends an HTTP/1.0 request, so that the response is not chunked and ends when the connection closes.
     fn post(&self, path: &str, accept: &str, body: &[u8]) -> Vec<u8> {
         let mut stream = TcpStream::connect(&self.http_address).expect("a connection");
         let length = body.len();
@@ -184,7 +184,7 @@ pub fn wait_until(mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// All files below a path, sorted. A running server may remove some meanwhile.
+/// Lists the files under a path recursively, sorted. A running server may remove some of them at any time.
 pub fn files_below(path: &Path) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(path) else {
         return vec![path.to_path_buf()];
@@ -223,7 +223,7 @@ bind-address = \"{rpc}\"
     )
 }
 
-/// Two free addresses on this machine, since InfluxDB cannot tell which port it has taken.
+/// Returns two free local addresses. InfluxDB does not report its port if it is told to choose one.
 fn free_addresses() -> [String; 2] {
     let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
     listeners.map(|listener| listener.local_addr().expect("an address").to_string())

@@ -15,8 +15,8 @@ impl Parser<'_> {
         Ok(Statement::RenameDatabase { from, to })
     }
 
-    /// `name [ON database] change [ON database]`: the database is given where `ALTER RETENTION POLICY` has it, or where
-    /// `SHOW` has it.
+    /// `name [ON database] change [ON database]`: the database may precede the change, as in `ALTER RETENTION POLICY`,
+    /// or follow it, as in `SHOW`.
     pub(super) fn parse_alter_measurement(&mut self) -> Result<Statement> {
         let name = self.parse_ident()?;
         let leading_database = self.parse_optional_database()?;

@@ -5,7 +5,7 @@ use crate::ast::{BackfillClause, CreateContinuousQuery, Statement};
 use crate::period::Period;
 use crate::token::{Keyword, Token};
 
-/// A keyword only where a statement or clause may begin, because InfluxDB allows it as a name.
+/// Not a reserved word, because InfluxDB allows it as a name. It is recognised only where a statement or clause begins.
 pub(super) const BACKFILL: &str = "BACKFILL";
 
 impl Parser<'_> {
@@ -89,7 +89,7 @@ impl Parser<'_> {
     }
 }
 
-/// The resampled time range must cover at least one interval, and the time between two runs.
+/// Checks that `RESAMPLE FOR` covers both the `GROUP BY` interval and the time between two runs.
 fn check_resample(create: &CreateContinuousQuery) -> Result<()> {
     let interval = create
         .select

@@ -225,7 +225,7 @@ impl Parser<'_> {
     }
 }
 
-/// The operands and operators parsed so far. Each level waits for the next operand.
+/// The operands and operators parsed so far, waiting for the next operand.
 #[derive(Default)]
 struct OperatorChain {
     /// The operands of comparisons and arithmetic, in ascending order of precedence.
@@ -272,7 +272,7 @@ impl OperatorChain {
         balance(BinaryOp::And, conjuncts)
     }
 
-    /// The depth of the operand that grows with the chain, so that the parser can reject it early.
+    /// The depth of the latest left operand, so that the parser can reject an overly deep chain early.
     fn current_depth(&self) -> ExprDepth {
         ExprDepth(
             self.operand_stack

@@ -84,7 +84,7 @@ pub fn parse_expr(text: &str) -> Result<Expr> {
     Parser::new(text, &Params::new()).parse_expr()
 }
 
-/// The number of tokens by which the cursor can move back, plus one.
+/// The size of the token ring buffer: one more than the number of tokens that can be put back.
 const HISTORY_SIZE: usize = 4;
 
 struct Parser<'a> {

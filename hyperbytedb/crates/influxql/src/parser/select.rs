@@ -177,7 +177,7 @@ impl Parser<'_> {
     }
 }
 
-/// The operator in InfluxDB's error message: the last of several adjacent conditions, the outermost of nested ones.
+/// Finds the operator that InfluxDB's error names: the last of adjacent conditions, or the outermost of nested ones.
 fn last_condition_operator(expr: &Expr) -> Option<&'static str> {
     match expr {
         Expr::Binary { op, .. } if op.is_condition() => Some(op.symbol()),

@@ -27,7 +27,7 @@ impl Parser<'_> {
         }))
     }
 
-    /// A URL in the wrong quotes may contain a password, which the error must not show.
+    /// Parses a destination URL. A wrongly quoted URL may contain a password, so the error redacts it.
     fn parse_destination(&mut self) -> Result<String> {
         self.parse_string().map_err(|error| match &error {
             ParseError::Unexpected { found, .. } if found.contains("://") => error.redacted(),

@@ -409,7 +409,7 @@ fn long_chains_fit_small_stack() {
     });
 }
 
-/// Expressions in 10,000 parentheses, calls or signs, and one with as many operators.
+/// Expressions nested 10,000 deep in parentheses, calls or signs, and chains of 10,000 operands.
 fn deep_expressions() -> Vec<String> {
     const DEPTH: usize = 10_000;
     let nest = |open: &str, close: &str| format!("{}v{}", open.repeat(DEPTH), close.repeat(DEPTH));
@@ -445,7 +445,7 @@ fn deep_expressions_fit_small_stack() {
                         continue;
                     };
                     column_names(select);
-                    // Any result is fine; it only must not overflow the stack.
+                    // Any result is fine, as long as the stack does not overflow.
                     let _result = validate_select(select);
                     let condition = select.condition.as_ref();
                     let (residual, _) = split_condition(condition, 7, None).expect("a condition");

@@ -41,7 +41,7 @@ impl Parser<'_> {
         self.parse_string().map_err(ParseError::redacted)
     }
 
-    /// Requires a token in front of a password. A string in its place is probably the password.
+    /// Requires a token that precedes a password. A string found instead is probably the password, so it is redacted.
     fn require_before_password(&mut self, token: Token) -> Result<()> {
         let is_string = self.next_significant().token == Token::String;
         self.put_back();

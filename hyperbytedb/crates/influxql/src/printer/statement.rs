@@ -1,4 +1,4 @@
-//! Prints every kind of statement. Those that change something are printed here.
+//! Prints statements. `SHOW` statements are delegated to `show.rs`.
 
 use std::fmt;
 
@@ -91,7 +91,7 @@ impl Printer<'_, '_> {
         }
     }
 
-    /// Prints `phrase name ON database`.
+    /// Prints `prefix name ON database`.
     fn name_on_database(&mut self, prefix: &str, name: &str, database: &str) -> fmt::Result {
         self.keyword_and_name(prefix, name)?;
         self.keyword_and_name(" ON ", database)

@@ -98,7 +98,7 @@ fn evaluate_integer_lhs(
             (Err(_), BinaryOp::Gt | BinaryOp::GtEq) => Some(FoldedValue::Boolean(false)),
             (Err(_), _) => evaluate_unsigned(op, a as u64, *b),
         },
-        // Next to a duration, an integer is a point in time.
+        // When combined with a duration, an integer is a timestamp.
         FoldedValue::Duration(b) => match op {
             BinaryOp::Add => Some(FoldedValue::Time(i128::from(a) + i128::from(*b))),
             BinaryOp::Sub => Some(FoldedValue::Time(i128::from(a) - i128::from(*b))),

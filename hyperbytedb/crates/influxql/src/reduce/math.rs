@@ -2,7 +2,7 @@
 
 use super::FoldedValue;
 
-/// The functions of a single value. All others are aggregates, selectors, transformations, or unknown.
+/// The scalar functions. All others are aggregates, selectors, transformations, or unknown.
 pub const MATH_FUNCTIONS: &[&str] = &[
     "abs", "sin", "cos", "tan", "asin", "acos", "atan", "atan2", "exp", "log", "ln", "log2",
     "log10", "sqrt", "pow", "floor", "ceil", "round",

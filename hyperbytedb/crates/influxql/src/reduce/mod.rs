@@ -1,8 +1,8 @@
 //! Constant folding: evaluates arithmetic on literals, `now()`, dates, and the mathematical functions of a select list.
 //!
 //! The rules are those of InfluxQL, and some are surprising: the quotient of two integers is a float, a division by
-//! zero yields 0, a duration is multiplied by the integer part of a float, and a string that looks like a date becomes
-//! one next to a duration.
+//! zero yields 0, a duration is multiplied by the integer part of a float, and a string that looks like a date is
+//! treated as a time when it is combined with a duration.
 
 mod literal;
 pub(crate) mod math;
@@ -93,7 +93,7 @@ impl FoldedValue {
             FoldedValue::Number(value) => Expr::Number(value),
             FoldedValue::String(value) => Expr::String(value),
             FoldedValue::Time(value) => Expr::String(format_nanos(value)),
-            // The tree has no null. A null is never true next to another value.
+            // The AST has no null literal. A comparison with null is never true, so `false` stands in for it.
             FoldedValue::Nil => Expr::Boolean(false),
             FoldedValue::NonConstant(expr) => expr,
         }

@@ -73,7 +73,7 @@ impl SelectValidator {
         }
     }
 
-    /// Checks the aggregate inside a transformation. `distinct` may be combined with others there.
+    /// Checks the aggregate inside a transformation. `distinct` may be combined with other functions there.
     pub(super) fn check_nested(&mut self, expr: &Expr, context: &mut ExprContext) -> Result<()> {
         match expr {
             Expr::Call { name, args } if name == "distinct" => self.check_distinct(args, true),

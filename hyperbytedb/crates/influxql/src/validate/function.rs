@@ -245,7 +245,7 @@ impl SelectValidator {
                     "only fields or tags are allowed in {name}(), found {tag}"
                 ));
             }
-            // Each tag becomes a column of the result unless the result is written.
+            // Each tag becomes a column of the result unless there is an `INTO` clause.
             if !self.has_target {
                 self.field_count += 1;
                 self.has_columns = true;

@@ -21,7 +21,7 @@ use crate::time_range::split_condition;
 
 type Result<T> = std::result::Result<T, ValidateError>;
 
-/// Checks a `SELECT` and its subqueries as if it were 1970.
+/// Checks a `SELECT` and its subqueries with `now()` set to the Unix epoch.
 ///
 /// The current time matters only for conditions on times centuries away from `now()`; use [`validate_select_at`] for
 /// these.
@@ -42,7 +42,7 @@ pub fn validate_select_at(select: &SelectStatement, now: i64) -> Result<()> {
     validator.check_body(select)
 }
 
-/// The state of the checks of one `SELECT`.
+/// The state of validating one `SELECT`.
 struct SelectValidator {
     now: i64,
     ascending: bool,

@@ -56,7 +56,7 @@ impl<'a> ByteReader<'a> {
         }
     }
 
-    /// Reads the number of items, each of which takes at least a byte.
+    /// Reads an item count, and checks that at least one byte per item remains.
     pub(super) fn length(&mut self) -> Result<usize, CodecError> {
         let length = usize::try_from(self.varint()?).map_err(|_| CodecError::NumberOutOfRange)?;
         self.require(length)?;

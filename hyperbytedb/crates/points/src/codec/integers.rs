@@ -1,4 +1,4 @@
-//! Columns of 64-bit integers, in the smallest of several forms.
+//! Encodes columns of 64-bit integers in the most compact of several encodings.
 
 use super::CodecError;
 use super::byte_reader::ByteReader;

@@ -154,7 +154,7 @@ fn estimated_memory(batch: &Batch) -> usize {
     batch.tables.iter().map(table).sum()
 }
 
-/// One table with one row and series, `fields` as given.
+/// A batch with a single row and the given `fields`.
 fn single_row_batch(fields: Vec<FieldColumn>) -> Batch {
     Batch {
         tables: vec![Table {
@@ -243,7 +243,7 @@ fn repeated_tags_are_bounded() {
     assert!(bytes.len() < 500 * 60_000 / 32);
     assert_eq!(Batch::decode(&bytes), Ok(batch));
 
-    // Hand-made bytes: one tag of a thousand bytes, which each further byte repeats.
+    // A crafted encoding: one 1,000-byte tag, repeated by every following tag set.
     let mut hostile = vec![
         VERSION, 1, 0, 0, 0, 8, 0xd0, 0x0f, 1, 2, 1, b'k', 0xe8, 0x07,
     ];

@@ -1,10 +1,10 @@
-//! Reads the values of fields, and integers.
+//! Reads field columns and integer arrays.
 
 use super::reader::{MsgpackItem, MsgpackReader};
 use super::{ColumnarError, Result};
 use crate::batch::{FieldType, Strings, Values};
 
-/// Values, with a flag for each row that tells whether it has one; `None` if all have.
+/// The values and a presence flag for each row; the flags are `None` if every row has a value.
 type DecodedColumn = (Values, Option<Vec<bool>>);
 
 /// Reads the column of a field.
@@ -49,7 +49,7 @@ fn infer_field_type(mut reader: MsgpackReader<'_>, length: usize) -> Result<Fiel
         kind = Some(match kind {
             None => item_type,
             Some(kind) if kind == item_type => item_type,
-            // The first type in the order of types can hold both.
+            // Mixed numbers become floats if any is a float, and unsigned otherwise.
             Some(kind) if is_number(kind) && is_number(item_type) => match kind.min(item_type) {
                 FieldType::Float => FieldType::Float,
                 _ => FieldType::Unsigned,
@@ -120,7 +120,7 @@ fn check_finite(value: f64) -> Result<f64> {
     }
 }
 
-/// Reads a column with an explicit type, after the beginning of its map.
+/// Reads a column with an explicit type. The map header has already been read.
 fn read_typed(mut reader: MsgpackReader<'_>, keys: usize) -> Result<DecodedColumn> {
     let (mut kind, mut data, mut valid) = (None, None, None);
     for _ in 0..keys {

@@ -1,15 +1,15 @@
-//! Writes points as columnar MessagePack, in its fastest form.
+//! Encodes points as columnar MessagePack, using the variant that decodes fastest.
 
 use crate::batch::{FieldColumn, TagSet, Values};
 
-/// A body with the rows of many series.
+/// Builds a request body from the rows of many series.
 #[derive(Debug)]
 pub struct ColumnarEncoder {
     body: Vec<u8>,
     table_count: u32,
 }
 
-/// The length of the body's own header: an array with a length of 32 bits.
+/// The size of the body's header: an array marker and a 32-bit length.
 const HEADER_BYTES: usize = 5;
 
 impl Default for ColumnarEncoder {
@@ -22,7 +22,7 @@ impl Default for ColumnarEncoder {
 }
 
 impl ColumnarEncoder {
-    /// Adds rows of one series. The fields have one value for each time, and different names.
+    /// Adds rows of one series. Each field must have a unique name and one value per timestamp.
     pub fn push(
         &mut self,
         measurement: &str,

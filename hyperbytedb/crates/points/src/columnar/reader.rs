@@ -5,7 +5,7 @@ use super::{ColumnarError, Result};
 /// The maximum nesting of maps and arrays.
 const MAX_DEPTH: usize = 8;
 
-/// A value, or the beginning of a container with its number of parts.
+/// A scalar value, or the header of an array or map with its length.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum MsgpackItem<'a> {
     Nil,
@@ -38,7 +38,7 @@ impl MsgpackItem<'_> {
     }
 }
 
-/// A position in a body.
+/// A cursor over a MessagePack body.
 #[derive(Debug, Clone)]
 pub struct MsgpackReader<'a> {
     bytes: &'a [u8],
@@ -78,7 +78,7 @@ impl<'a> MsgpackReader<'a> {
         Ok(*head)
     }
 
-    /// Reads a length of `bytes` bytes.
+    /// Reads a big-endian length that is `width` bytes long.
     fn length(&mut self, bytes: usize) -> Result<usize> {
         let length_bytes = self.take(bytes)?.iter();
         Ok(length_bytes.fold(0, |length, byte| length << 8 | usize::from(*byte)))
@@ -98,7 +98,7 @@ impl<'a> MsgpackReader<'a> {
             .map_err(|_| ColumnarError::new("string is not valid UTF-8"))
     }
 
-    /// The next item.
+    /// Reads the next item.
     ///
     /// # Errors
     /// When the body ends within the item, or the item has an unsupported type.
@@ -148,7 +148,7 @@ impl<'a> MsgpackReader<'a> {
         })
     }
 
-    /// Reads a text.
+    /// Reads a string.
     ///
     /// # Errors
     /// When the next item is not a string.
@@ -159,7 +159,7 @@ impl<'a> MsgpackReader<'a> {
         }
     }
 
-    /// Reads the beginning of a map, and returns its number of keys.
+    /// Reads a map header and returns the number of keys.
     ///
     /// # Errors
     /// When the next item is not a map.
@@ -170,13 +170,13 @@ impl<'a> MsgpackReader<'a> {
         }
     }
 
-    /// Skips a value with all its parts, and returns a reader at its beginning.
+    /// Skips a value, including nested values, and returns a reader positioned at its start.
     ///
     /// # Errors
     /// When the value is malformed or nested too deeply.
     pub fn skip(&mut self) -> Result<MsgpackReader<'a>> {
         let start = self.clone();
-        // The number of remaining parts at each depth.
+        // The number of remaining elements at each depth.
         let mut remaining_per_level = vec![1_usize];
         while let Some(remaining) = remaining_per_level.last_mut() {
             let Some(decremented) = remaining.checked_sub(1) else {

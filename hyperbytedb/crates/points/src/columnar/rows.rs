@@ -1,4 +1,4 @@
-//! Decodes points one by one, in the format of older clients of columnar servers.
+//! Decodes the row-oriented MessagePack format, which older clients send.
 
 use super::reader::{MsgpackItem, MsgpackReader};
 use super::table::for_each_entry;
@@ -48,7 +48,7 @@ pub fn decode_rows(body: &[u8], options: &ColumnarOptions, aliases: Aliases<'_>)
     }
 }
 
-/// Writes a point as the equivalent line.
+/// Reads a point and appends it to `out` as line protocol.
 fn write_point(
     reader: &mut MsgpackReader<'_>,
     options: &ColumnarOptions,

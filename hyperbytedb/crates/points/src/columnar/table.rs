@@ -9,7 +9,7 @@ use super::{ColumnarError, ColumnarOptions, Result};
 use crate::batch::{FieldColumn, Table};
 use crate::line_protocol::{MAX_TIME, MIN_TIME, Precision};
 
-/// The positions of a table's parts.
+/// The members of a table's map. Large ones are held as readers and decoded later.
 #[derive(Default)]
 struct TableParts<'a> {
     measurement: Option<&'a str>,
@@ -20,7 +20,7 @@ struct TableParts<'a> {
     timestamps: Option<MsgpackReader<'a>>,
 }
 
-/// Reads a table after the beginning of its map.
+/// Reads a table. The map header has already been read.
 ///
 /// # Errors
 /// When the table is malformed.
@@ -65,7 +65,7 @@ pub fn read_table(
     let tags = read_tags(&parts, rows)?;
     let (series, series_indexes) = build_series(&tags, rows)?;
     if parts.timestamps.is_none() && series.len() < rows {
-        let message = "several rows of a series without timestamps would be one point";
+        let message = "several rows of a series without timestamps would overwrite each other";
         return Err(ColumnarError::new(message));
     }
     Ok(Table {
@@ -196,7 +196,7 @@ fn read_timestamps(reader: MsgpackReader<'_>, precision: Precision) -> Result<Ve
 /// Fails unless a column has as many values as the others.
 ///
 /// # Errors
-/// Names both lengths.
+/// When the lengths differ.
 pub fn check_row_count(rows: usize, actual: usize) -> Result<()> {
     if rows == actual {
         Ok(())
@@ -210,7 +210,7 @@ pub fn check_row_count(rows: usize, actual: usize) -> Result<()> {
 /// Passes each key of a map to `visit`, which reads its value.
 ///
 /// # Errors
-/// The errors of the function, and when the next item is not a map.
+/// When the next item is not a map, or `visit` fails.
 pub fn for_each_entry<'a>(
     reader: &mut MsgpackReader<'a>,
     mut visit: impl FnMut(&'a str, &mut MsgpackReader<'a>) -> Result<()>,
@@ -225,7 +225,7 @@ pub fn for_each_entry<'a>(
 /// Passes each item of an array to `convert`, and returns the results.
 ///
 /// # Errors
-/// The errors of the function, and when the next item is not an array.
+/// When the next item is not an array, or `convert` fails.
 pub fn map_array<T>(
     reader: &mut MsgpackReader<'_>,
     mut convert: impl FnMut(MsgpackItem<'_>) -> Result<T>,

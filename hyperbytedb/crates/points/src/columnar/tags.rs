@@ -105,12 +105,12 @@ const MAX_SERIES_BYTES: usize = 256 << 20;
 /// The approximate size of a tag in addition to its text.
 const TAG_BYTES: usize = 64;
 
-/// The different tag sets of the rows, and for each row the index of its set. Tags are sorted by key.
+/// Returns the distinct tag sets of the rows, and for each row the index of its set. `tags` must be sorted by key.
 ///
 /// # Errors
 /// When the tag sets would take too much memory.
 pub fn build_series(tags: &[(String, TagColumn)], rows: usize) -> Result<(Vec<TagSet>, Vec<u32>)> {
-    // The number of sets after adding a tag is not known in advance, but each set has at most all tags.
+    // Every tag set contains all constant tags, so their size counts against the limit once per set.
     let constant_tag_bytes: usize = tags
         .iter()
         .filter_map(|(key, tag)| match tag {
@@ -119,8 +119,8 @@ pub fn build_series(tags: &[(String, TagColumn)], rows: usize) -> Result<(Vec<Ta
         })
         .sum();
     let mut remaining_bytes = MAX_SERIES_BYTES;
-    // Tags that differ between rows are added one by one. Each combination of the tags so far has a number; together
-    // with the value of the next tag it determines the new number.
+    // Tags are added one at a time. Each distinct combination of the tags so far has an index; that index and the
+    // value of the next tag determine the new index.
     let mut series_indexes = vec![0_u32; rows];
     let mut sets: Vec<TagSet> = vec![TagSet::default(); usize::from(rows > 0)];
     for (key, tag) in tags {

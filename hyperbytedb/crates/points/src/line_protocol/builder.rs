@@ -8,8 +8,7 @@ use hashbrown::HashTable;
 use super::fields::{ParsedValue, unescape_string};
 use crate::batch::{FieldColumn, FieldType, Table, TagSet, Values};
 
-/// With this many columns a table keeps an index of them; below, they are
-/// compared one by one.
+/// From this many columns on, a table uses a hash index to find them; below it, a linear search.
 const INDEXED_COLUMNS: usize = 12;
 
 /// A table holds at most this many cells (rows times columns) and
@@ -19,7 +18,7 @@ const INDEXED_COLUMNS: usize = 12;
 const FREE_CELLS: usize = 1024;
 const CELLS_PER_BYTE: usize = 2;
 
-/// The rows of one measurement that are not finished yet.
+/// A table under construction, with rows of one measurement.
 pub(super) struct TableBuilder {
     pub(super) measurement: String,
     /// Counts the tables finished so far: an index into `series` is only valid within one generation.
@@ -31,7 +30,7 @@ pub(super) struct TableBuilder {
     index: HashTable<u32>,
     /// The columns of the latest row in the order of its line.
     order: Vec<u32>,
-    /// The bytes of the lines of the rows.
+    /// The total length of the lines that the rows were parsed from.
     line_bytes: usize,
 }
 
@@ -69,14 +68,14 @@ impl TableBuilder {
         !self.series.is_empty()
     }
 
-    /// The columns that the next row probably has, with their labels.
+    /// The columns that the next row probably has, with their `key=` prefixes.
     pub(super) fn labels(&self) -> impl Iterator<Item = (u32, Option<&[u8]>)> {
         self.order
             .iter()
             .map(|&column| (column, self.columns[column as usize].label.as_deref()))
     }
 
-    /// Whether a further row of `field_count` fields, read from `bytes` bytes, fits.
+    /// Whether the table can take another row of `field_count` fields from a line of `bytes` bytes.
     pub(super) fn has_capacity(&self, field_count: usize, bytes: usize) -> bool {
         let rows = self.times.len() + 1;
         let cells = rows.saturating_mul(self.columns.len() + field_count);
@@ -91,7 +90,7 @@ impl TableBuilder {
         self.series.len() as u32 - 1
     }
 
-    /// The column of `name` and `field_type`, created when there is none.
+    /// The column of `name` and `field_type`, created if necessary.
     pub(super) fn get_or_create_column(
         &mut self,
         name: &str,

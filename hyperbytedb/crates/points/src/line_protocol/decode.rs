@@ -18,7 +18,7 @@ use crate::batch::{Batch, Table, TagSet};
 /// The maximum number of rejected lines that are reported individually; further ones are only counted.
 pub const MAX_ERRORS: usize = 1000;
 
-/// The options for reading a body.
+/// The options for decoding a request body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DecodeOptions {
     /// The unit of the timestamps.
@@ -44,7 +44,7 @@ impl Default for DecodeOptions {
     }
 }
 
-/// The contents of a body.
+/// The result of decoding a request body.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct DecodeResult {
     /// One row for each accepted line, in their order. A measurement whose rows
@@ -54,7 +54,7 @@ pub struct DecodeResult {
     pub errors: Vec<LineError>,
     /// The number of all lines that do not parse.
     pub failed_lines: usize,
-    /// The points that parse, but that no InfluxDB stores.
+    /// The points that parse but that InfluxDB would drop.
     pub dropped: DroppedPoints,
     /// Lines that are neither blank nor comments.
     pub lines: usize,
@@ -65,7 +65,7 @@ pub struct DecodeResult {
 }
 
 impl DecodeResult {
-    /// The texts of the errors, one per line, as InfluxDB returns them. `None` if every line parses.
+    /// The error messages, one per line, as InfluxDB returns them. `None` if every line parses.
     pub fn error_text(&self) -> Option<String> {
         let texts: Vec<String> = self.errors.iter().map(LineError::to_string).collect();
         (!texts.is_empty()).then(|| texts.join("\n"))
@@ -139,7 +139,7 @@ struct LineDecoder<'a> {
     default_time: i64,
     /// Whether the whole body is valid UTF-8.
     is_utf8: bool,
-    /// The keys as written, and in canonical form where that differs.
+    /// Maps each series key to its location, both as written and in canonical form if that differs.
     locations: HashMap<Cow<'a, [u8]>, SeriesLocation, RandomState>,
     hasher: RandomState,
     tables: Vec<TableBuilder>,

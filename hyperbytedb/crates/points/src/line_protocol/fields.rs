@@ -14,14 +14,14 @@ pub(super) struct ParsedField<'a> {
     pub(super) value: ParsedValue<'a>,
 }
 
-/// How to find a field's column.
+/// Identifies the column of a field.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum FieldKey<'a> {
     /// The column of the same field in the previous row.
     Column(u32),
-    /// The key as written, without any escape.
+    /// The key as written; it contains no escapes.
     Plain(&'a [u8]),
-    /// The key as written.
+    /// The key as written; it may contain escapes.
     Escaped(&'a [u8]),
 }
 
@@ -45,8 +45,8 @@ pub(super) struct FieldScanner<'a> {
 }
 
 impl<'a> FieldScanner<'a> {
-    /// Reads the fields into `fields`. Returns their end, and the error of a value, which counts if the line has no
-    /// other error. `labels` are the `key=` texts of the previous row, in its order.
+    /// Reads the fields into `fields`. Returns their end offset and the first value error, which is reported only if
+    /// the line has no other error. `labels` are the `key=` prefixes of the previous row, in order.
     ///
     /// Fields without escapes or stray quotes are read in one pass. All others are read in two passes like in InfluxDB,
     /// which may pair quotes differently in each pass.

@@ -21,7 +21,7 @@ pub(super) struct KeyParts<'a> {
 }
 
 /// Splits `key`, the text before the first unescaped space. `complete` is false if there was no such space: the line
-/// ends too early then, and the reason for rejecting it depends on where.
+/// is then truncated, and the error depends on where it ends.
 pub(super) fn split_key<'a>(
     key: &'a [u8],
     complete: bool,

@@ -2,7 +2,7 @@
 
 use memchr::{memchr, memchr2};
 
-/// Spaces, tabs and NUL, which InfluxDB skips between the parts of a line.
+/// Skips spaces, tabs and NUL, as InfluxDB does between the parts of a line.
 pub(super) fn skip_blanks(text: &[u8], mut position: usize) -> usize {
     while let Some(b' ' | b'\t' | 0) = text.get(position) {
         position += 1;

@@ -14,7 +14,7 @@ pub enum Precision {
     Hour,
 }
 
-/// The error for an unknown precision, in the words of the respective endpoint.
+/// The error for an unknown precision, worded as in the v1 or v2 write API.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidPrecision {
     #[error("invalid precision {0:?} (use n, u, ms, s, m or h)")]
@@ -25,7 +25,7 @@ pub enum InvalidPrecision {
 
 impl Precision {
     /// Reads the parameter `precision` of `/write` as InfluxDB 1.8 does. The
-    /// empty text means nanoseconds.
+    /// empty string means nanoseconds.
     pub fn parse(text: &str) -> Result<Precision, InvalidPrecision> {
         match text {
             "" | "n" | "ns" => Ok(Precision::Nanosecond),
@@ -61,7 +61,7 @@ impl Precision {
         }
     }
 
-    /// The last whole unit at or before `time_ns`.
+    /// Rounds `time_ns` down to a multiple of the unit.
     pub fn truncate(self, time_ns: i64) -> i64 {
         time_ns.saturating_sub(time_ns.rem_euclid(self.nanoseconds()))
     }

@@ -39,7 +39,9 @@ pub enum PrintError {
     NotFinite(String),
     #[error("a point without fields cannot be written as line protocol")]
     NoFields,
-    #[error("the names of a point cannot be written on one line of line protocol")]
+    #[error(
+        "a point cannot be written as line protocol: backslashes or quotes in its names hide the line end"
+    )]
     AmbiguousLineEnd,
     #[error("a string that is not UTF-8 cannot be written as line protocol")]
     InvalidUtf8,

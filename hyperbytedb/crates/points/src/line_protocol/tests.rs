@@ -1,4 +1,4 @@
-//! Tests of the decoder and the printer by theme.
+//! Tests of the decoder and the printer by topic.
 
 mod bounds;
 mod columns;

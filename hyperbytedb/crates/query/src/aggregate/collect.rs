@@ -170,9 +170,9 @@ pub(super) enum TimeOrder {
     Descending,
 }
 
-/// The distinct values, ordered by the time of the row in which each was seen first, or their number.
+/// Returns the distinct values, ordered by the time of their first occurrence, or only their count.
 pub(super) struct DistinctReducer<E: Element> {
-    /// `None` if only the number is wanted.
+    /// `None` if only the count is needed.
     order: Option<TimeOrder>,
     seen: HashMap<E::Key, (i64, E::Item)>,
     reserved_bytes: usize,

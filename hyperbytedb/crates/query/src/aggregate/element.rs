@@ -15,7 +15,7 @@ use crate::expression::column::Column;
 use crate::expression::value::Value;
 use crate::memory_budget::MemoryBudget;
 
-/// A value type of columns.
+/// The value type of a column.
 pub(super) trait Element: Send + 'static {
     type Array;
     type Item: Clone + PartialEq + Send;
@@ -28,7 +28,7 @@ pub(super) trait Element: Send + 'static {
     fn compare_items(a: &Self::Item, b: &Self::Item) -> Ordering;
     fn value(item: &Self::Item) -> Value;
     fn key(array: &Self::Array, row: usize) -> Self::Key;
-    /// The value as a float, to compute means. Booleans and strings have none.
+    /// The value as a float, to compute means. NaN for booleans and strings.
     fn float(item: &Self::Item) -> f64;
 }
 
@@ -98,7 +98,7 @@ element!(Strings, StringArray, String, String, String,
     key: |v: &str| v.to_owned(),
     float: |_| f64::NAN);
 
-/// The reducer of a function for values of a type.
+/// Creates the reducer for a function and a value type.
 pub(super) fn reducer(
     function: &ReduceFunction,
     data_type: Option<DataType>,

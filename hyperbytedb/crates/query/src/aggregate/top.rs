@@ -23,7 +23,7 @@ pub(super) struct TopReducer<E: Element> {
     bottom: bool,
     by_columns: Option<Vec<usize>>,
     selected: Vec<SelectedRow<E::Item>>,
-    /// With `by`: the best row of each combination.
+    /// With `by_columns`: the best row of each combination.
     groups: HashMap<Vec<String>, SelectedRow<E::Item>>,
 }
 

@@ -11,7 +11,7 @@ use crate::expression::column::Column;
 use crate::expression::value::Value;
 use crate::output::SeriesChunk;
 
-/// Writes results as JSON: a single document, or with [`EncodeOptions::chunk_rows`] a document for each chunk of a series.
+/// Writes results as JSON: a single document or, with [`EncodeOptions::chunk_rows`], one for each chunk of a series.
 #[derive(Debug)]
 pub struct JsonEncoder {
     options: EncodeOptions,
@@ -258,7 +258,7 @@ impl JsonEncoder {
         self.close_bracket(b'}', out);
     }
 
-    /// Writes the rows held back to a document of their own.
+    /// Writes the buffered rows as a separate document.
     fn write_document(
         &mut self,
         series_continues: bool,

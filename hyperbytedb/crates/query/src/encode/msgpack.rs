@@ -15,7 +15,7 @@ use crate::output::SeriesChunk;
 pub struct MsgpackEncoder {
     options: EncodeOptions,
     document: Vec<u8>,
-    /// The position and the number of the document's results.
+    /// The offset of the length of the document's `results` array, and the number of results so far.
     results: Option<(usize, u32)>,
     statement: StatementState,
 }

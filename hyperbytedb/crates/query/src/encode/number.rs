@@ -19,7 +19,7 @@ static SMALL_INTEGERS: [[u8; 4]; 1_000] = {
     table
 };
 
-/// Percentages and small counts are frequent. They take no branch on their length, which cannot be predicted.
+/// Small values such as percentages are common. A table lookup avoids an unpredictable branch on their length.
 #[inline]
 pub(super) fn write_integer(value: i64, out: &mut Vec<u8>) {
     match SMALL_INTEGERS.get(value as usize) {

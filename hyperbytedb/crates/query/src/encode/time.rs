@@ -28,11 +28,11 @@ fn two_digits(value: u64) -> [u8; 2] {
 }
 
 thread_local! {
-    /// The day that was formatted last, and its date. Consecutive rows nearly always have the same.
+    /// Caches the last formatted day and its text, because consecutive rows nearly always fall on the same day.
     static LAST_DATE: Cell<(i64, [u8; 10])> = const { Cell::new((0, *b"1970-01-01")) };
 }
 
-/// The date of a number of days since 1970.
+/// Formats a number of days since 1970 as `YYYY-MM-DD`.
 fn date(days: i64) -> [u8; 10] {
     let (last, text) = LAST_DATE.get();
     if last == days {

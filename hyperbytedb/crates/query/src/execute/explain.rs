@@ -1,4 +1,4 @@
-//! `EXPLAIN` and `EXPLAIN ANALYZE`: list the scans of a `SELECT` and how they are answered.
+//! `EXPLAIN` and `EXPLAIN ANALYZE`: list the scans of a `SELECT` and how they are executed.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::schema::SchemaView;
 use crate::show::{result_chunk, string_column};
 
 /// Returns the lines of `EXPLAIN` in InfluxDB's columns. Both forms execute the statement: `EXPLAIN ANALYZE` reads the
-/// data and discards the rows, `EXPLAIN` runs on scans that return none.
+/// data and discards the rows, while `EXPLAIN` uses scans that return no rows.
 ///
 /// # Errors
 /// As the `SELECT` itself.

@@ -2,7 +2,7 @@
 //!
 //! A plain `SELECT` gives each field one type over all its sources: values of other types are cast or left out. People
 //! copy whole databases with `INTO …:MEASUREMENT` and drop the original, so that would lose values. Where types differ,
-//! such a statement is therefore planned for each measurement alone, and a copy of raw points also for each period in
+//! such a statement is therefore planned per measurement. A copy of raw points is also planned per period in
 //! which the measurement's types stay the same.
 
 use std::collections::{BTreeMap, HashMap};
@@ -17,11 +17,11 @@ use crate::plan::{PlanSource, SelectPlan, SourceTable, plan, plan_within, source
 use crate::scan::{FieldType, ScanReader, TimeBounds};
 use crate::schema::SchemaView;
 
-/// Rows that have the same columns.
+/// A part of the result of `SELECT … INTO` in which all rows have the same columns.
 pub struct IntoPart<'a> {
     pub output: SelectOutput<'a>,
     /// Integers are to be stored as floats where the target has floats. InfluxDB and earlier versions computed these
-    /// aggregates as floats, and the targets of continuous queries must go on accepting them.
+    /// aggregates as floats, and the targets of continuous queries must continue to accept them.
     pub widens_integers: bool,
 }
 
@@ -126,7 +126,7 @@ fn split_by_measurement(
     Ok(statements)
 }
 
-/// A plan with its types as they are, for one measurement and period.
+/// Restricts a plan to one measurement and period, without changing its types.
 fn restrict(select: &SelectPlan, measurement: &str, period: TimeBounds) -> SelectPlan {
     let sources = select.sources.iter().filter_map(|source| match source {
         PlanSource::Table(table) => (table.name.measurement == measurement).then(|| source.clone()),
@@ -140,8 +140,8 @@ fn restrict(select: &SelectPlan, measurement: &str, period: TimeBounds) -> Selec
     restricted
 }
 
-/// Splits all time where a field of the only table changes its type. Statements whose rows depend on each other are not
-/// split.
+/// Splits the time axis wherever a field of the plan's only table changes type. Statements whose rows depend on each
+/// other are not split.
 fn type_periods(select: &SelectPlan, schema: &dyn SchemaView) -> Vec<TimeBounds> {
     let is_copy = select.is_raw()
         && [select.limit, select.offset, select.slimit, select.soffset] == [0; 4]
@@ -163,7 +163,7 @@ fn type_periods(select: &SelectPlan, schema: &dyn SchemaView) -> Vec<TimeBounds>
     periods.filter(is_selected).collect()
 }
 
-/// The starts of the shard groups in which a field has another type than in the period before.
+/// The starts of the shard groups in which a field has a different type than in the previous period.
 fn type_changes(table: &SourceTable, schema: &dyn SchemaView) -> Vec<i64> {
     let mut changes = Vec::new();
     let mut period: HashMap<String, FieldType> = HashMap::new();

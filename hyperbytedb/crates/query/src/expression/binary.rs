@@ -12,7 +12,7 @@ use super::Operand;
 use super::column::Column;
 use super::value::Value;
 
-/// The numbers of one side: one per row, or one for all rows.
+/// A numeric operand: one value per row, or a constant for all rows.
 enum Numbers<T: ArrowPrimitiveType> {
     Array(PrimitiveArray<T>),
     One(T::Native),
@@ -313,7 +313,7 @@ fn unsigned_op(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option
     Some(column)
 }
 
-/// The booleans of one side: the rows that are true, and the rows that are not null.
+/// Returns two masks for a boolean operand: the rows that are true, and the rows that are not null.
 fn boolean_masks(operand: &Operand, len: usize) -> (BooleanBuffer, BooleanBuffer) {
     let none = || BooleanBuffer::new_unset(len);
     let all = || BooleanBuffer::new_set(len);

@@ -26,8 +26,8 @@ pub enum Column {
     Unsigned(UInt64Array),
     String(StringArray),
     Boolean(BooleanArray),
-    /// Values of several types, which occur only in results: strings or booleans whose missing values show the number
-    /// of `fill(n)`, as in InfluxDB; values of several subqueries; or lists.
+    /// Values of several types, which occur only in results: a string or boolean column whose gaps `fill(n)` filled
+    /// with a number, as in InfluxDB; values from several subqueries; or lists.
     Mixed(Arc<[Value]>),
     /// This many nulls of unknown type.
     Null(usize),

@@ -16,7 +16,7 @@ const COMPILED_BYTES_MAX: usize = 8 << 20;
 /// The number of cached patterns. Dashboards send the same patterns again and again, and compiling one takes longer
 /// than a small query.
 const MAX_CACHED_PATTERNS: NonZeroUsize = NonZeroUsize::new(64).unwrap();
-/// The maximum size of a cached pattern and of the cache that each search with it fills, in bytes.
+/// The maximum size of a cached pattern, and of its DFA cache, in bytes.
 const MAX_CACHED_PATTERN_BYTES: usize = 256 << 10;
 
 static PATTERN_CACHE: LazyLock<Mutex<LruCache<String, Regex>>> =

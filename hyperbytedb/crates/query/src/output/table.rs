@@ -1,4 +1,4 @@
-//! Small result tables, for the `SHOW …` statements that the server answers.
+//! Small result tables, for the `SHOW …` statements that the server executes.
 
 use std::sync::Arc;
 
@@ -45,8 +45,8 @@ impl TableBuilder {
         self.cells.is_empty()
     }
 
-    /// Returns the table as a chunk. A table without rows has no value columns either; encoders recognize it by that
-    /// and write it nevertheless.
+    /// Returns the table as a chunk. A table without rows has no value columns either, which is how encoders know to
+    /// write its header anyway.
     #[must_use]
     pub fn finish(self) -> SeriesChunk {
         let width = if self.cells.is_empty() {

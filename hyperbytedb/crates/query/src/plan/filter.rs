@@ -84,7 +84,7 @@ impl TypedExpr {
     }
 }
 
-/// The kind of the result of an operator that does not compare.
+/// The result kind of an operator that is not a comparison.
 fn result_kind(op: BinaryOp, sides: (OperandKind, OperandKind)) -> OperandKind {
     let is_bitwise = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
     match sides {
@@ -241,7 +241,7 @@ fn simplify_binary(op: BinaryOp, lhs: TypedExpr, rhs: TypedExpr) -> Result<Typed
         return Ok(TypedExpr::boolean(Expr::Boolean(false)));
     }
     if let Expr::Regex(pattern) = &rhs.expr {
-        // Reports an invalid pattern here, so that readers need not.
+        // Report an invalid pattern here, so that readers do not have to.
         compile_regex(pattern)?;
     }
     let combined = TypedExpr {

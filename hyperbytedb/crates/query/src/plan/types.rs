@@ -10,10 +10,10 @@ use crate::expression::column_type;
 
 /// The fields and tags of all sources of a statement.
 pub(super) struct SourceColumns {
-    /// If a field has several types, the first by [`precedence`].
+    /// A field with several types gets the first one by [`precedence`].
     pub fields: BTreeMap<String, DataType>,
     pub tags: BTreeSet<String>,
-    /// The companions of `top()` and `bottom()` in subqueries. As in InfluxDB, they can be referenced by name, but
+    /// The extra columns of `top()` and `bottom()` in subqueries. As in InfluxDB, they can be referenced by name, but
     /// wildcards do not include them.
     companions: BTreeMap<String, DataType>,
 }

@@ -22,8 +22,7 @@ pub enum ExecutorChoice {
     ClickHouse,
 }
 
-/// A [`ScanReader`] that reads files and memory directly, and delegates scans to ClickHouse that it would have to buffer as
-/// a whole.
+/// A [`ScanReader`] that sends each scan either to the direct reader or to ClickHouse.
 pub struct ChoosingReader {
     direct: DirectReader,
     clickhouse: ClickHouseReader,
@@ -51,7 +50,7 @@ impl ChoosingReader {
             && scan.filter.as_ref().is_none_or(fits_sql_limits)
     }
 
-    /// Leaves a scan to ClickHouse.
+    /// Delegates a scan to ClickHouse.
     fn delegate(&self, scan: &Scan, context: &QueryContext) -> Result<Batches, QueryError> {
         if let Some(cost) = context.scan_budget.stats()
             && let Some(plan) = self.clickhouse.explain(scan, context)?

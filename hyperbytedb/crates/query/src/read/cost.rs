@@ -1,9 +1,9 @@
-//! The relative costs by which readers choose how to read. The unit is the time to add one row to a result.
+//! Relative costs that readers use to choose a strategy. One cost unit is the time to add one row to a result.
 
-/// Values that can be aggregated per unit.
+/// The number of values that can be aggregated per cost unit.
 pub const VALUES_PER_COST_UNIT: u64 = 32;
 
-/// Series that can be checked against a filter per unit.
+/// The number of series that can be checked against a filter per cost unit.
 pub const SERIES_PER_COST_UNIT: u64 = 16;
 
 /// The cost of opening a file that was not opened recently.
@@ -31,11 +31,11 @@ pub const MIN_PARALLEL_VALUES: u64 = 150_000;
 /// The approximate number of rows that are sorted and returned at once. Larger scans are read range by range.
 pub const RANGE_ROWS: u64 = 1_000_000;
 
-/// The number of rows from which ClickHouse filters points by their fields. It skips pages by their bounds and sorts
-/// only the remaining rows. With 4,300,000 rows, it took 1.8 times as long as the direct reader.
+/// The number of rows above which scans with a field filter go to ClickHouse, which skips pages by their bounds and
+/// sorts only the remaining rows. With 4,300,000 rows, it took 1.8 times as long as the direct reader.
 pub const MIN_CLICKHOUSE_FILTER_ROWS: u64 = 64_000_000;
 
-/// The number of selected rows in a file up to which passing them to ClickHouse is faster than its own scan.
+/// Up to this many selected rows in a file, streaming them to ClickHouse is faster than letting it scan the file.
 pub const MAX_STREAMED_FILE_ROWS: u64 = 200_000;
 
 /// The number of rows up to which ClickHouse is faster with one thread than with several.

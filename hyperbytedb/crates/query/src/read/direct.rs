@@ -86,7 +86,7 @@ impl DirectReader {
                     return Ok(read_in_ranges());
                 }
                 match read_sorted_rows(scan, fields, tags, *limit, units, context) {
-                    // The best rows are few, unless nearly every point is the best of its bucket.
+                    // A top-N result is small, unless nearly every point is in a bucket of its own.
                     Err(QueryError::MemoryLimit { .. }) if is_large => Ok(read_in_ranges()),
                     result => result,
                 }

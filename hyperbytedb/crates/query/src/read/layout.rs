@@ -1,5 +1,5 @@
-//! Assigns short names to the columns of a scan in SQL: tags are `g0…`, fields `f0…`, the time is `t`. Names chosen by
-//! users thus occur only in the description of a file's columns.
+//! Assigns SQL aliases to the columns of a scan: tags are `g0…`, fields are `f0…`, and the time is `t`. User-chosen
+//! names therefore occur only in the description of a file's columns.
 
 use influxql::ast::{DataType, Expr};
 use influxql::ensure_stack;
@@ -130,7 +130,7 @@ impl ColumnLayout {
         self.tags.iter().position(|tag| tag == key)
     }
 
-    /// The index of a field that is read as a type.
+    /// The index of a field that is read as `field_type`.
     #[must_use]
     pub fn field_index(&self, name: &str, field_type: FieldType) -> Option<usize> {
         self.fields

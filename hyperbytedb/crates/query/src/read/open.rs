@@ -10,8 +10,8 @@ use crate::expression::compile_regex;
 use crate::scan::Scan;
 use crate::scan_budget::ScanBudget;
 
-/// The nesting of `AND` and `OR` up to which conditions select series. Rows are always checked against the whole
-/// condition.
+/// The maximum nesting depth of `AND` and `OR` that is used to select series. Rows are always checked against the
+/// whole condition.
 const MAX_DEPTH: usize = 200;
 
 /// The part of the filter that applies to series; `None` if the filter does not restrict tags alone. It may match more

@@ -4,7 +4,7 @@ use storage::{ReadView, SeriesSet};
 
 use crate::scan::ScanPlan;
 
-/// The plan of a scan as far as it does not depend on the executor.
+/// The executor-independent part of a scan's plan.
 #[must_use]
 pub fn base_plan(view: &ReadView) -> ScanPlan {
     let total_series = view.table.series_count() as u64;

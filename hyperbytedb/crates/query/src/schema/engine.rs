@@ -98,7 +98,7 @@ impl SchemaView for EngineSchema {
     }
 
     fn total_series(&self) -> u64 {
-        // Releases the schema lock first, because a table may stay locked for long.
+        // Releases the schema lock first, because a table may stay locked for a long time.
         let tables = self.engine.with_schema(|schema| schema.tables(None));
         let series = tables.iter().map(|table| table.series_count() as u64);
         series.sum()
@@ -363,7 +363,7 @@ fn visit_values(
     values.iter().all(|value| visit(value));
 }
 
-/// Series of a table: a set of them, or all.
+/// A subset of a table's series, or all of them if `series` is `None`.
 struct TableSeries {
     table: Arc<Table>,
     series: Option<SeriesSet>,

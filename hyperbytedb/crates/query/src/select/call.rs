@@ -60,8 +60,8 @@ pub enum CallNode {
 }
 
 impl CallNode {
-    /// Computes the function from the values of its leaves. Returns at least the first `max_rows` rows if there are as
-    /// many; buckets after these are not filled.
+    /// Computes the function from the values of its leaves. Returns at least the first `max_rows` rows if that many
+    /// exist; later buckets are not filled.
     pub fn evaluate(
         &self,
         leaves: &[GroupSeries],
@@ -118,8 +118,8 @@ impl CallNode {
         }
     }
 
-    /// As [`CallNode::evaluate`], without the rows that have no value. Transformations skip nulls, so filling buckets with
-    /// them would be wasted work.
+    /// As [`CallNode::evaluate`], without the rows that have no value. Transformations skip nulls, so filling buckets
+    /// with them would be wasted work.
     fn evaluate_transform_input(
         &self,
         leaves: &[GroupSeries],
@@ -191,7 +191,7 @@ pub struct Grouping {
 /// Reads the sources and computes all leaves, group by group.
 ///
 /// The reader computes the leaves that it supports; the others share one scan for each time range. `aux` contains the
-/// companions of the selector, which is then the only leaf.
+/// auxiliary columns of the selector, which is then the only leaf.
 pub fn evaluate_leaves<'a>(
     select: &SelectPlan,
     leaves: &[LeafCall],

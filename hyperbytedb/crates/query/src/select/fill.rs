@@ -24,8 +24,8 @@ pub fn fill_value(n: FillNumber) -> Value {
     }
 }
 
-/// Converts the number to a column's type as InfluxDB does: 7.9 becomes 7 among integers, the empty string among
-/// strings, and false among booleans.
+/// Converts the fill number to a column's type as InfluxDB does: 7.9 becomes 7 in an integer column, the empty string
+/// in a string column, and false in a boolean column.
 fn cast_fill_value(value: &Value, data_type: Option<DataType>) -> Value {
     match data_type {
         Some(DataType::String | DataType::Tag) => Value::String(String::new()),

@@ -1,5 +1,5 @@
-//! Computes only the first buckets of a statement with a limit, without reading the rows of the others: the first five
-//! minutes of a day take five minutes of data.
+//! Computes only the first buckets of a statement with a `LIMIT`, without reading the rows of the others. Returning the
+//! first five minutes of a day then reads only five minutes of data.
 
 use influxql::ast::Fill;
 
@@ -24,7 +24,7 @@ const MIN_RANGE_RATIO: i128 = 4;
 /// rows read here.
 ///
 /// # Errors
-/// As the scans.
+/// Fails if a scan fails.
 pub fn compute_groups(
     select: &SelectPlan,
     scope: &SelectScope,
@@ -64,7 +64,7 @@ pub fn compute_groups(
     let groups = groups.collect::<Result<Vec<GroupValues>, _>>()?;
     let min_values = match scope.fill {
         Fill::Null | Fill::Number(_) if has_start => 1,
-        // Empty buckets are shown from the first point on, which may lie before the time range read here.
+        // Empty buckets are shown from the first point on, which may precede the time range read here.
         _ => usize::try_from(bucket_count).unwrap_or(usize::MAX),
     };
     let is_complete = |group: &GroupValues| {

@@ -16,7 +16,7 @@ use crate::window::TimeBuckets;
 /// Builds the evaluation steps for the calls of one statement.
 pub struct CallBuilder {
     pub leaves: DistinctList<LeafCall>,
-    /// The companion columns, where `top(f, tag, n)` finds its tags.
+    /// The auxiliary columns, which include the tag arguments of `top(f, tag, n)`.
     pub aux: Vec<ColumnRequest>,
     /// True if the only call is a selector, which returns the time of its point.
     pub is_lone_selector: bool,
@@ -161,7 +161,7 @@ impl CallBuilder {
     }
 
     fn top_function(&self, bottom: bool, args: &[Expr]) -> ReduceFunction {
-        // As in InfluxDB, only tags keep values apart; fields among the arguments do not.
+        // As in InfluxDB, only tag arguments partition the values; field arguments do not.
         let tags = args.iter().skip(1).filter_map(|arg| match arg {
             Expr::VarRef {
                 name,

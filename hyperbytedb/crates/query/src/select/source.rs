@@ -66,14 +66,14 @@ pub struct RowRequest {
     pub ascending: bool,
     /// The maximum number of rows of each group.
     pub limit: Option<u64>,
-    /// The buckets for a subquery that has none of its own.
+    /// The `GROUP BY time` interval for a subquery that has none of its own.
     pub interval: Option<Interval>,
-    /// Keeps values that cannot be converted to the requested type. Rows that are only printed may have several types
-    /// under one name.
+    /// Keeps values that cannot be converted to the requested type. Rows that are returned as they are may mix several
+    /// types in one column.
     pub keeps_types: bool,
     /// True if the rows of each group must be sorted by time even if a subquery orders them otherwise.
     pub sorted_by_time: bool,
-    /// Indices of requested columns. The first value of a subquery outside `time` ends such a column for all groups.
+    /// Indices of columns that are truncated, in all groups, at the first value that a subquery returns outside `time`.
     pub bounded_columns: Vec<usize>,
     /// Allows tables to return only these rows. The field is an index into `columns`.
     pub top_n: Option<TopN>,
@@ -223,7 +223,7 @@ fn scan_table<'a>(
     let top_n = request.top_n.and_then(|top_n| {
         let column = request.columns.get(top_n.field)?;
         let field = readable_field(table, &column.name, column.data_type?)?;
-        // After a cast, further values may equal the best.
+        // A cast may create new ties with the top value.
         let needs_no_cast = Some(column_type(field.field_type)) == column.data_type;
         let field = fields.position(&field)?;
         needs_no_cast.then_some(TopN { field, ..top_n })

@@ -80,7 +80,7 @@ pub(crate) fn subquery_rows<'a>(
     })
 }
 
-/// Removes the numbers that `fill(n)` inserts among strings, because the outer statement does not see them as values.
+/// Removes the numbers that `fill(n)` inserts into string columns, because the outer statement ignores them.
 fn remove_fill_numbers(blocks: Blocks<'_>) -> Blocks<'_> {
     Box::new(blocks.map(|block| {
         block.map(|block| Block {
@@ -101,7 +101,7 @@ fn tag_column(block: &Block, index: usize) -> Column {
     }
 }
 
-/// Filters by the outer condition. Its references are the subquery's columns by their result names, otherwise tags.
+/// Filters by the outer condition. A name in it refers to a result column of the subquery, or else to a tag.
 fn filter_blocks<'a>(
     blocks: Blocks<'a>,
     inner: &SelectPlan,
@@ -116,7 +116,7 @@ fn filter_blocks<'a>(
     let compiled = Expression::condition(condition, &mut |name, _| {
         let column = inner.columns.iter().position(|column| column == name);
         let tag = || dimensions.iter().position(|key| key == name);
-        // An unknown reference is an empty tag, whose column is the last.
+        // An unknown name refers to an empty tag, which is stored in the last column.
         let index = column.or_else(|| tag().map(|tag| columns + tag));
         Some(index.unwrap_or(columns + keys))
     })?;
@@ -135,7 +135,7 @@ fn filter_blocks<'a>(
     })))
 }
 
-/// The indices of a subquery's columns, by the names of its items before these were made unique.
+/// Maps the names of a subquery's select items, before deduplication, to their column indices.
 fn column_indices(inner: &SelectPlan) -> HashMap<&str, usize> {
     let names = inner.fields.iter().flat_map(|item| {
         let companions = companions(&item.expr)
@@ -219,7 +219,7 @@ fn project_blocks<'a>(
     }))
 }
 
-/// Ends columns at the first value outside the requested time range, as InfluxDB does for aggregates without buckets.
+/// Truncates columns at the first value outside the requested range, as InfluxDB does for aggregates without buckets.
 /// The first bucket of a subquery often begins before the range.
 fn truncate_to_time_range<'a>(blocks: Blocks<'a>, request: &RowRequest) -> Blocks<'a> {
     if request.bounded_columns.is_empty() {

@@ -23,7 +23,7 @@ fn count_column(value: usize) -> Column {
     Column::repeated(&Value::Integer(value), 1)
 }
 
-/// Returns true if a statement asks for the total alone.
+/// Returns true if a statement requests only the estimated total.
 fn is_estimate(statement: &ShowCardinality) -> bool {
     !statement.exact
         && statement.sources.is_empty()
@@ -110,7 +110,7 @@ impl ShowContext<'_> {
         time: Option<TimeBounds>,
         target: &CountTarget<'_>,
     ) -> Result<Vec<SeriesChunk>, QueryError> {
-        // As in a `SELECT`, the default policy is meant where none is named.
+        // As in a `SELECT`, the default policy applies if none is named.
         let (database, policy) = self.policy(statement.database.as_deref(), &statement.sources)?;
         let measurements = MeasurementFilter::new(source_measurements(&statement.sources))?;
         let keys = self.dimensions(&database, &measurements, statement)?;

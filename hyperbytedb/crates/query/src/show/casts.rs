@@ -1,4 +1,4 @@
-//! Casts in the conditions of `SHOW` statements, which tell a tag from a field of the same name.
+//! Casts in the conditions of `SHOW` statements, which distinguish a tag from a field of the same name.
 
 use influxql::ast::{BinaryOp, DataType, Expr};
 use influxql::ensure_stack;

@@ -14,7 +14,7 @@ use super::casts::{names_cast_to_tag, replace_field_comparisons};
 /// A condition on tags. The tag `_name` is the measurement, `_tagKey` the listed key.
 pub(super) struct TagPredicate {
     filter: SeriesFilter,
-    /// The names with `::tag`, which mean a tag even if a field has the same name.
+    /// The names cast with `::tag`, which refer to a tag even if a field has the same name.
     cast_to_tag: Vec<String>,
 }
 
@@ -90,8 +90,8 @@ impl TagPredicate {
         without_tag_key(&bind_measurement(&self.filter, measurement))
     }
 
-    /// The part of the condition that applies to the series when a statement lists tags. As in InfluxDB, comparisons
-    /// with the measurement or the listed key are removed wherever they occur, and must hold in addition.
+    /// The part of the condition that filters series when a statement lists tags. As in InfluxDB, comparisons with
+    /// `_name` or `_tagKey` are removed wherever they occur and are checked separately.
     pub(super) fn series_predicate(&self) -> TagPredicate {
         let series_filter = extract_comparisons(&self.filter, &|keys| {
             !keys
@@ -138,7 +138,7 @@ impl TagPredicate {
         })
     }
 
-    /// Returns true if a measurement as a whole matches: `=` requires a series with the value, `!=` that there is none.
+    /// Returns true if a measurement as a whole matches: `=` requires a series with the value, `!=` requires none.
     /// A measurement without the tag matches neither.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Functions over buckets whose lengths differ: months, and days with a clock change.
+//! Functions over buckets whose lengths differ: months, and days with a daylight saving change.
 
 use super::memory::MemoryDatabase;
 use super::{SECOND, run};
@@ -54,7 +54,7 @@ fn derivative_by_month_is_change_per_bucket() {
             format!("derivative(last(v)) {months} ORDER BY time DESC"),
             "122 -84",
         ),
-        // With a unit, the true time between the buckets counts.
+        // With a unit, the actual time between the buckets is used.
         (format!("derivative(last(v), 1d) {months}"), "2 3 -4"),
         (format!("derivative(last(v)) {years}"), "7"),
     ] {
@@ -68,7 +68,7 @@ fn derivative_by_month_is_change_per_bucket() {
 
 #[test]
 fn derivative_in_monthly_subquery_uses_month_length() {
-    // A quarter of February lies between the points.
+    // The points are a quarter of February apart.
     let memory = with_points([(NEW_YEAR + 31 * DAY, 0.0), (NEW_YEAR + 38 * DAY, 5.0)]);
     let query = "SELECT max(d) FROM (SELECT derivative(v) AS d FROM m) \
         WHERE time >= '2026-02-01' AND time < '2026-03-01' GROUP BY time(1mo)";

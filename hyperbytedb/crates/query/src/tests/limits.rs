@@ -20,7 +20,7 @@ fn unbounded_fill_hits_memory_limit() {
     );
 }
 
-/// Millisecond buckets since 1970 number more than 10^12.
+/// There are more than 10^12 millisecond buckets since 1970.
 #[test]
 fn buckets_beyond_limit_are_not_created() {
     let memory = sample();
@@ -62,7 +62,7 @@ fn buckets_beyond_limit_are_not_created() {
     assert_eq!(both.matches("\"values\":[[0,").count(), 3, "{both}");
 }
 
-/// Like InfluxDB, statements may nest as deeply as their length allows.
+/// As in InfluxDB, nesting is limited only by the length of the statement.
 #[test]
 fn deeply_nested_expressions_do_not_overflow_stack() {
     const DEPTH: usize = 10_000;
@@ -117,7 +117,7 @@ fn deeply_nested_expressions_do_not_overflow_stack() {
         ));
         assert!(tag_keys.contains("host"), "{tag_keys}");
     };
-    // No more stack than a thread of the runtime has.
+    // The stack is no larger than that of a runtime thread.
     let thread = std::thread::Builder::new().stack_size(1 << 20).spawn(run);
     thread.expect("a thread").join().expect("no panic");
 }

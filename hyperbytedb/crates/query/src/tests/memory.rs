@@ -633,7 +633,7 @@ fn aggregate(call: &AggregateCall, rows: &[&Row], descending: bool) -> Option<(i
     })
 }
 
-/// Functions of the distribution of values. Returns the time of the point if the value is that of a point.
+/// Computes an aggregate over the distribution of the values. Also returns a time if the result is an actual point.
 fn distribution_aggregate(
     function: AggregateFunction,
     points: &[(i64, Value)],

@@ -25,7 +25,7 @@ fn memory(points: &[Point]) -> MemoryDatabase {
     memory
 }
 
-/// Without a lower bound, buckets begin at the first point, which may lie long before the buckets shown.
+/// Without a lower bound, buckets begin at the first point, which may be long before the buckets shown.
 #[test]
 fn limit_without_lower_bound_fills_to_first_point() {
     let memory = memory(&[(0, 1, Some(1), None), (0, 49, Some(1), None)]);

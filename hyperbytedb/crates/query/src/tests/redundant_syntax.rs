@@ -23,7 +23,7 @@ const TEMPLATES: &[&str] = &[
     "SHOW TAG VALUES WITH KEY = region WHERE {{<host>} = {'c'}} OR {{<region>} = {'x'}}",
 ];
 
-/// The texts that may replace the marks of a template, by opening mark.
+/// The replacements for a template's marks: the opening mark, the text before, and the text after.
 const DECORATIONS: &[(char, &str, &str)] = &[
     ('{', "(", ")"),
     ('{', "(((", ")))"),

@@ -300,7 +300,7 @@ fn group_by_time_accepts_timestamp_as_offset() {
     }
 }
 
-/// InfluxDB's grammar knows neither months nor `AS *`.
+/// InfluxDB's grammar supports neither months nor `AS *`.
 #[test]
 fn month_buckets_and_wildcard_alias_are_supported() {
     let memory = sample();

@@ -90,7 +90,7 @@ fn show_statements_match_influxdb() {
     }
 }
 
-/// Responses of InfluxDB 1.12. Version 1.6.7 does not support these statements, or answers them differently.
+/// Responses of InfluxDB 1.12. Version 1.6.7 does not support these statements, or returns other results.
 #[test]
 fn show_is_restricted_to_named_policy() {
     let memory = sample();

@@ -29,7 +29,7 @@ pub enum Warmup {
 pub struct AverageFunction {
     pub kind: AverageKind,
     pub period: usize,
-    /// The number of results to hold back; `None` holds back results until the average has warmed up.
+    /// The number of initial results to suppress; `None` suppresses results until the average has warmed up.
     pub hold_period: Option<usize>,
     pub warmup: Warmup,
 }
@@ -122,7 +122,7 @@ impl ExponentialAverage {
         self.count == self.period
     }
 
-    /// Returns true if the output may feed another average.
+    /// Returns true if the output can be the input of another average.
     fn has_output(&self) -> bool {
         self.is_warmed_up() || !self.simple
     }

@@ -11,7 +11,7 @@ const INITIAL_FACTORS: [f64; 2] = [0.3, 0.7];
 /// The maximum number of values between the first and the last one, including gaps.
 const VALUES_MAX: i64 = 1 << 20;
 
-/// The known values, one for each step; NaN marks a gap.
+/// The observed values, one for each step; NaN marks a gap.
 struct HoltWintersModel {
     observed: Vec<f64>,
     season: usize,
@@ -26,7 +26,7 @@ fn round_to(time: i64, every: i64) -> i64 {
     }
 }
 
-/// Forecasts `horizon` values after the last point. With `fit`, the fitted values of the known times are returned
+/// Forecasts `horizon` values after the last point. With `fit`, the fitted values at the observed times are returned
 /// first.
 ///
 /// # Errors
@@ -73,7 +73,7 @@ pub(super) fn forecast(
     Ok(values.collect())
 }
 
-/// Returns one value for each step. The first of several values in a step counts.
+/// Returns one value for each step. If a step has several values, the first is used.
 fn resample(points: &[(i64, f64)], every: i64) -> Vec<f64> {
     let mut observed = vec![points[0].1];
     let mut step_time = round_to(points[0].0, every);
@@ -159,7 +159,7 @@ impl HoltWintersModel {
         Ok(best.map_or(start, |(_, parameters)| parameters))
     }
 
-    /// The values of the known steps and of `horizon` more. Clamps the smoothing factors to between 0 and 1, and
+    /// The values of the observed steps and of `horizon` more. Clamps the smoothing factors to between 0 and 1, and
     /// advances the seasons.
     fn run(&self, horizon: usize, parameters: &mut [f64]) -> Vec<f64> {
         for factor in &mut parameters[..4] {
@@ -197,7 +197,7 @@ impl HoltWintersModel {
         out
     }
 
-    /// The sum of the squared errors over the known values.
+    /// The sum of the squared errors over the observed values.
     fn squared_error(&self, parameters: &mut [f64]) -> f64 {
         let mut sum = 0.0;
         for (value, observed) in self.run(0, parameters).iter().zip(&self.observed) {
@@ -213,7 +213,7 @@ impl HoltWintersModel {
     }
 }
 
-/// Finds the minimum of a function by a Nelder-Mead search. The function may correct the point that it is evaluated at.
+/// Finds the minimum of a function by a Nelder-Mead search. The function may modify the point passed to it.
 fn minimise(f: &mut dyn FnMut(&mut [f64]) -> f64, start: &[f64]) -> (f64, Vec<f64>) {
     let n = start.len();
     let size = n as f64;
@@ -243,7 +243,7 @@ fn minimise(f: &mut dyn FnMut(&mut [f64]) -> f64, start: &[f64]) -> (f64, Vec<f6
     (f(&mut vertices[best]), point)
 }
 
-/// The index of the best value; the first of equal ones.
+/// The index of the best value; the first one in a tie.
 fn best_index(values: &[f64], wins: impl Fn(f64, f64) -> bool) -> usize {
     let mut best = 0;
     for (index, value) in values.iter().enumerate() {

@@ -4,9 +4,9 @@ use crate::window::TimeBuckets;
 
 /// Sums trapezoids. Where a bucket ends between two values, the curve is interpolated linearly.
 ///
-/// As in InfluxDB, integers differ from floats (`is_float`). After the end of a bucket, the curve of integers runs from
-/// the value before the end to the interpolated value at the end. Without buckets, the result for integers has the
-/// lower bound of the range as its time, and that for floats the time 0.
+/// As in InfluxDB, integers are treated differently from floats (`is_float`). For integers, the first trapezoid of a
+/// bucket runs from the last value of the previous bucket to the value interpolated at the boundary. Without buckets,
+/// the timestamp of the result is the lower bound of the range for integers, and 0 for floats.
 pub(super) fn integral(
     points: &[(i64, f64)],
     is_float: bool,

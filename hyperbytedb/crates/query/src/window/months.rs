@@ -13,13 +13,13 @@ pub struct MonthBuckets {
 }
 
 impl MonthBuckets {
-    /// The number of the bucket that contains a time.
+    /// The index of the bucket that contains a time.
     pub fn index(&self, time: i64) -> i64 {
         let local = i128::from(time) + i128::from(self.zone.map_or(0, |zone| zone.offset(time)));
-        // Days of 64 bits of nanoseconds fit.
+        // The number of days in 64 bits of nanoseconds always fits.
         let day = local.div_euclid(i128::from(DAY_NS)) as i64;
         let mut index = month_from_days(day).div_euclid(self.length);
-        // Clocks that go back over midnight show the last day of a month again.
+        // If clocks are set back across midnight, the last day of the month occurs again.
         while time >= self.start(index + 1) && self.start(index + 1) < MAX_TIME {
             index += 1;
         }
@@ -32,9 +32,9 @@ impl MonthBuckets {
         (self.start(index), self.start(index.saturating_add(1)))
     }
 
-    /// The first time at which clocks show the first day of a bucket.
+    /// The first instant of a bucket's first day in local time.
     pub fn start(&self, index: i64) -> i64 {
-        /// January of the years 1500 and 2500, beyond all times.
+        /// January of the years 1500 and 2500, outside the range of timestamps.
         const MONTHS: std::ops::RangeInclusive<i64> = -5_640..=6_360;
         let month = index.saturating_mul(self.length);
         let month = month.clamp(*MONTHS.start(), *MONTHS.end());
@@ -49,11 +49,11 @@ impl MonthBuckets {
         let offset = |time: i128| i128::from(zone.offset(clamped(time)));
         let day = i128::from(DAY_NS);
         let (before, after) = (offset(local - day), offset(local + day));
-        // Of two midnights the first one counts.
+        // If midnight occurs twice, the first one is used.
         let mut midnights = [local - before.max(after), local - before.min(after)].into_iter();
         match midnights.find(|time| time + offset(*time) == local) {
             Some(midnight) => clamped(midnight),
-            // Clocks skip midnight: the month begins with their change.
+            // Midnight is skipped, so the month begins at the clock change.
             None => {
                 let latest = clamped(local - before.min(after));
                 zone.last_change_at(latest)
@@ -106,7 +106,7 @@ mod tests {
     }
 
     proptest! {
-        /// Each time belongs to one bucket, which touches the next one.
+        /// Each time belongs to one bucket, which ends where the next one begins.
         #[test]
         fn buckets_cover_all_times(
             time in MIN_TIME..MAX_TIME,

@@ -100,7 +100,7 @@ fn clock_change_by_whole_buckets_keeps_boundaries() {
         let window = buckets
             .as_scan_window()
             .flatten()
-            .expect("it moves nothing");
+            .expect("the clock change does not shift any bucket");
         for minutes in 0..14 * 24 * 60 {
             let time = MARCH_25 + minutes * MINUTE;
             let elapsed = (time - window.offset).rem_euclid(window.every);

@@ -1,7 +1,7 @@
-//! Plans the changes that make databases, policies and subscriptions follow the old server. Pure.
+//! Plans the changes that sync databases, policies and subscriptions with the old server. Does no I/O.
 //!
 //! Only objects that the migration has created are changed or dropped. A plan covers what can be decided from the
-//! present schema: the policies of a new database follow in the next one.
+//! current schema: the policies of a new database are created by the next plan.
 
 use migration_protocol::{SourceDatabase, SyncRequest, describe_duration};
 use storage::migration::{MigratedDatabase, MigratedPolicy, Ownership};
@@ -57,7 +57,7 @@ pub fn plan(
     Ok(plan)
 }
 
-/// Drops the databases that were only kept for the deletes of clients.
+/// Drops the databases that were only retained to preserve the tombstones of client deletes.
 ///
 /// # Errors
 /// When no migration is open.
@@ -126,7 +126,7 @@ impl DatabasePlanner<'_> {
             .is_none_or(|selected| selected == policy)
     }
 
-    /// The old server has dropped the database.
+    /// Plans the removal of a database that the old server has dropped.
     fn remove(&self, plan: &mut SchemaPlan) {
         let name = &self.database.name;
         if is_used_by_clients(self.database, self.record, self.has_client_points) {
@@ -170,7 +170,7 @@ impl DatabasePlanner<'_> {
         let (record, database) = (self.policy_record(name), self.database.name.clone());
         let mut policy = record.edits.with_defaults(source);
         if let Some(duration) = policy.duration_ns.filter(|duration| *duration > 0) {
-            // One may come from a client and the other from the old server.
+            // One of the two durations may come from a client and the other from the old server.
             policy.shard_duration_ns = policy.shard_duration_ns.map(|shard| shard.min(duration));
         }
         let desired = Policy::new(name, &policy, Version::ZERO)?;
@@ -258,8 +258,8 @@ impl DatabasePlanner<'_> {
         }
     }
 
-    /// Subscriptions exist from the start, since InfluxDB's subscribers do not see the writes of clients that have
-    /// moved. They get no migrated points, which InfluxDB has delivered itself.
+    /// Subscriptions are created at the start, because InfluxDB's subscribers do not see the writes of clients that
+    /// have switched over. They do not receive migrated points, which InfluxDB has already delivered.
     fn sync_subscriptions(&self, plan: &mut SchemaPlan) {
         if !self.request.includes_subscriptions {
             return;
@@ -277,7 +277,7 @@ impl DatabasePlanner<'_> {
                 && ownership(&subscription.policy, &subscription.name) == Ownership::Migration
                 && !self.source.subscriptions.contains(subscription)
         });
-        // If its policy is dropped first, the subscription goes with it.
+        // These go first, because dropping a policy also drops its subscriptions.
         plan.changes.splice(
             0..0,
             outdated.map(|subscription| SchemaChange::DropSubscription {

@@ -1,5 +1,5 @@
 //! Decides whether a source may be applied. A run replaces what earlier runs have copied, so an old backup or the wrong
-//! server would destroy data. Pure.
+//! server would destroy data. Does no I/O.
 
 use std::collections::BTreeSet;
 
@@ -101,7 +101,7 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
     Ok(())
 }
 
-/// Files identify their server by its id. A URL does not reveal the id, so any shared mark, such as a shard, counts.
+/// Files contain the server's ID. A URL does not reveal it, so any shared fingerprint, such as a shard, is a match.
 fn is_same_server(recorded: &BTreeSet<String>, actual: &BTreeSet<String>) -> bool {
     let has_kind =
         |marks: &BTreeSet<String>, kind: &str| marks.iter().any(|mark| mark.starts_with(kind));

@@ -1,4 +1,4 @@
-//! Describes the databases of a node and their part in the migration.
+//! Describes the databases of a node and their state in the migration.
 
 use migration_protocol::{DatabaseStatus, PolicyStatus, Status};
 use storage::Schema;

@@ -1,4 +1,4 @@
-//! Plans the changes that make users follow the old server, with the statements of clients applied on top. Pure.
+//! Plans the changes that sync users with the old server, with the changes of clients applied on top. Does no I/O.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -31,7 +31,7 @@ pub fn plan(
         .iter()
         .map(|user| (user.name.as_str(), user))
         .collect();
-    // These come last, when all new admins exist.
+    // Demotions come last, after all new admins exist.
     let mut demotions = Vec::new();
     for source in source.iter().filter(|user| user.name != COPY_USER) {
         let (name, record) = (
@@ -132,7 +132,7 @@ fn sync_password(source: &SourceUser, record: &MigratedUser, plan: &mut SchemaPl
     }
 }
 
-/// Follows the privileges on the databases of the migration, and on those that clients have granted.
+/// Syncs the privileges on the migrated databases, and on the databases where clients have changed them.
 fn sync_privileges(
     schema: &Schema,
     migration: &Migration,
@@ -170,7 +170,7 @@ fn sync_privileges(
     }
 }
 
-/// Drops users and revokes admin privileges, but leaves one admin: without one, anybody could create the next.
+/// Drops users and revokes admin privileges, but leaves one admin: without one, anybody could create an admin.
 fn demote(schema: &Schema, demotions: Vec<(&User, SchemaChange)>, plan: &mut SchemaPlan) {
     let mut admins = schema.users.iter().filter(|user| user.admin).count();
     for (user, change) in demotions {

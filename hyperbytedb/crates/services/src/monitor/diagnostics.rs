@@ -7,7 +7,7 @@ use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count, text};
 
-/// Facts that do not change after the start.
+/// Facts that do not change after startup.
 #[derive(Debug, Clone)]
 pub struct Diagnostics {
     started: DateTime<Utc>,

@@ -17,7 +17,7 @@ use self::table::{METRICS, Metric, MetricKind};
 
 pub use scrape::{MetricSources, QueryLoad, ScrapeHandler};
 
-/// The duration of a write in seconds, from its complete body to its response.
+/// The duration of a write in seconds, from receiving its complete body to sending its response.
 const WRITE_SECONDS: &str = "hyperbytedb_write_duration_seconds";
 /// The size of a write's body in bytes, after decompression.
 const WRITE_BYTES: &str = "hyperbytedb_write_payload_bytes";

@@ -1,4 +1,4 @@
-//! Counters since the start, under InfluxDB's names.
+//! Counters since startup, under InfluxDB's names.
 
 use std::net::SocketAddr;
 use std::sync::OnceLock;
@@ -62,7 +62,7 @@ pub struct Statistics {
     pub continuous_succeeded: Counter,
     pub continuous_failed: Counter,
     pub continuous_running: Counter,
-    /// The delay of the oldest interval that has ended but is not computed, in nanoseconds.
+    /// The time since the end of the oldest interval that has not been computed yet, in nanoseconds.
     pub continuous_lag_ns: Counter,
     /// Intervals that were skipped because they were too old.
     pub continuous_skipped: Counter,
@@ -98,7 +98,7 @@ pub struct UdpStatistics {
     pub read_failed: Counter,
     pub batches_written: Counter,
     pub batches_failed: Counter,
-    /// Batches that wait to be written.
+    /// Batches waiting to be written.
     pub batches_waiting: Counter,
     pub points_written: Counter,
     pub points_dropped: Counter,

@@ -19,7 +19,7 @@ use crate::statements::QueryService;
 /// The maximum number of samples in a response, which is Prometheus' own limit for a remote read.
 const SAMPLES_MAX: usize = 50_000_000;
 
-/// Answers all queries of a remote read.
+/// Executes all queries of a remote read.
 ///
 /// # Errors
 /// When a matcher is invalid or a query fails.

@@ -27,7 +27,7 @@ struct WireRequest {
 /// `io.prometheus.write.v2.TimeSeries`.
 #[derive(Message)]
 struct WireSeries {
-    /// Indexes of symbols, alternately of a name and its value.
+    /// Symbol indices, in pairs of a label's name and its value.
     #[prost(uint64, repeated, tag = "1")]
     label_refs: Vec<u64>,
     #[prost(message, repeated, tag = "2")]

@@ -10,8 +10,8 @@ use super::{NAME_LABEL, VALUE_FIELD};
 /// The measurement of series without a name, as in InfluxDB.
 const UNNAMED_MEASUREMENT: &str = "prom_metric_not_specified";
 
-/// The samples as points with times in nanoseconds, and the number of samples left out. InfluxDB supports neither NaN
-/// and infinity nor times after the year 2262.
+/// Converts the samples to points with times in nanoseconds, and returns the number of dropped samples. InfluxDB does
+/// not support NaN, infinity, or times after the year 2262.
 #[must_use]
 pub fn to_batch(request: WriteRequest) -> (Batch, usize) {
     let mut tables: BTreeMap<String, MeasurementRows> = BTreeMap::new();

@@ -290,7 +290,7 @@ mod tests {
             entries.record(digest, "telegraf", 7, ExecutionOutcome::default(), describe);
         }
         let per_statement = started.elapsed() / rounds;
-        eprintln!("statement summary: {per_statement:?} a statement");
+        eprintln!("statement summary: {per_statement:?} per statement");
         assert!(
             per_statement < Duration::from_micros(20),
             "{per_statement:?}"

@@ -74,7 +74,7 @@ impl StatementRecorder {
         }
     }
 
-    /// Counts text that did not parse by the kind of error. The text itself is not kept, since any part of it may be a
+    /// Counts a parse failure by its kind of error. The text itself is not stored, since any part of it may be a
     /// password.
     pub fn record_parse_error(&self, error: &ParseError) {
         metrics::statement_failed("invalid");
@@ -126,7 +126,7 @@ impl<'a> StatementTracker<'a> {
         tracing::debug_span!("statement", kind = self.kind(), digest = %self.digest)
     }
 
-    /// See [`Kind::name`](query::kind::StatementKind).
+    /// The name of the statement's [`StatementKind`](query::kind::StatementKind).
     #[must_use]
     pub fn kind(&self) -> &'static str {
         statement_kind(self.statement).name

@@ -92,7 +92,7 @@ impl Admission {
         permit.map_err(|_| QueryError::Killed)
     }
 
-    /// The current number of requests.
+    /// The current numbers of running and waiting requests.
     #[must_use]
     pub fn load(&self) -> QueryLoad {
         QueryLoad {

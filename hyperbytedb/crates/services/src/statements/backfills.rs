@@ -18,8 +18,8 @@ use super::continuous_queries::visible_queries;
 /// Starts the backfill of an existing continuous query.
 ///
 /// # Errors
-/// When there is no such query, the user lacks one of its privileges, it never runs, it is being backfilled already, or
-/// the condition is not on time alone.
+/// When the query does not exist, never runs or is already being backfilled, the user lacks a privilege that it needs,
+/// or the condition refers to anything but time.
 pub fn start(
     (database, name): (&str, &str),
     condition: Option<&Expr>,
@@ -98,10 +98,10 @@ pub fn by_query(schema: &Schema) -> HashMap<(&str, &str), &Backfill> {
     entries.collect()
 }
 
-/// The times that a backfill of a query computes.
+/// The time range that a backfill of a query computes.
 ///
 /// # Errors
-/// When the query never runs, or the condition is not on time alone.
+/// When the query never runs, or the condition refers to anything but time.
 pub fn time_range(
     create: &CreateContinuousQuery,
     condition: Option<&Expr>,

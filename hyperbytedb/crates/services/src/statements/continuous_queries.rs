@@ -12,8 +12,8 @@ use storage::{BackfillStep, ContinuousQuery, Database, Engine, Schema, SchemaCha
 use super::backfills;
 use super::names::{check_policies, check_target, qualify_names};
 
-/// The maximum number of continuous queries in all databases together: as many as the nodes of a cluster can tell each
-/// other about.
+/// The maximum number of continuous queries across all databases. It equals the number of last runs that the nodes of a
+/// cluster can exchange.
 const QUERIES_MAX: usize = proto::limits::MAX_LAST_RUNS;
 
 /// Stores a continuous query with fully qualified names, and starts its backfill if it has that clause. It runs with the
@@ -65,9 +65,9 @@ pub fn create(
     let Some(range) = backfill else {
         return Ok(());
     };
-    // The query may have existed, with names that differ in case and so mean other databases.
+    // The query may have existed already, with names that differ in case and therefore refer to other databases.
     backfills::authorized_query((&database, &name), identity, changes)?;
-    // The same statement again changes nothing.
+    // Repeating the same statement has no effect.
     let step = BackfillStep::Start {
         range,
         if_never_run: true,
@@ -112,8 +112,8 @@ fn check_count(schema: &Schema, database: &str, name: &str) -> Result<(), QueryE
     )))
 }
 
-/// One table for each database that `identity` may read, even if it has no queries. Queries that refer to other
-/// databases, too, are left out.
+/// One table for each database that `identity` may read, even if it has no queries. Queries that also refer to
+/// databases that the user cannot read are omitted.
 pub fn show(engine: &Engine, identity: &Identity) -> Vec<SeriesChunk> {
     // Checking privileges parses every query, so the schema is not locked meanwhile.
     let databases: Vec<Database> = engine.with_schema(|schema| {

@@ -44,14 +44,14 @@ pub fn store(
 pub struct IntoWriter<'a> {
     service: &'a QueryService,
     runtime: &'a Handle,
-    /// `None` for statements of the server.
+    /// `None` for statements that the server runs itself.
     permit: Option<&'a Permit>,
     /// Pinned by the first statement, so that all points reach the same database.
     destination: Option<WriteDestination>,
     pending: Batch,
     pending_rows: usize,
     written: usize,
-    /// The first reason for which points were refused.
+    /// The first error that rejected points.
     rejection: Option<QueryError>,
 }
 
@@ -74,7 +74,7 @@ impl<'a> IntoWriter<'a> {
     /// [`IntoWriter::finish`].
     ///
     /// # Errors
-    /// As [`store`], except for refused points.
+    /// Like [`store`], but rejected points are only reported by [`IntoWriter::finish`].
     pub fn add(
         &mut self,
         select: &SelectStatement,
@@ -129,7 +129,7 @@ impl<'a> IntoWriter<'a> {
         let Some(destination) = self.destination.clone().filter(|_| rows > 0) else {
             return Ok(());
         };
-        // The permit has covered the pinned database.
+        // The permit was already checked against the pinned database.
         let result = self
             .service
             .write
@@ -144,7 +144,7 @@ impl<'a> IntoWriter<'a> {
         Ok(())
     }
 
-    /// Writes what is pending and returns the number of points written.
+    /// Writes the pending points and returns the number of points written.
     ///
     /// # Errors
     /// When the target cannot be written, or some points were refused.

@@ -50,7 +50,7 @@ pub fn alter(
     Ok(Vec::new())
 }
 
-/// Checks that clients could write values of the type that a statement declares.
+/// Checks that clients can write values of the field type that the statement declares.
 ///
 /// # Errors
 /// When the type is `unsigned`, and such values are refused.
@@ -71,7 +71,7 @@ pub fn check_writable_type(
     }
 }
 
-/// Declares the type of a field, unless its values do not fit. Returns what that does to them.
+/// Changes the type of a field and reports the effect on its values. A lossy change requires `FORCE`.
 fn alter_field(
     (database, measurement): (&str, &str),
     field: &AlterField,
@@ -87,7 +87,7 @@ fn alter_field(
         check_fields_exist(schema, (database, measurement), std::slice::from_ref(name))?;
         Ok(schema.measurement_tables(database, measurement))
     })?;
-    // The time limit of queries would make the statement impossible for a field with years of values.
+    // Ignore the query timeout: scanning a field with years of values would always exceed it.
     let context = QueryContext {
         deadline: None,
         ..context.clone()
@@ -120,7 +120,7 @@ fn alter_field(
     Ok(report)
 }
 
-/// A value with the time and the tags by which a query finds it.
+/// Formats a value with its time and tags, so that the user can query it.
 fn describe(lossy: &LossyValue) -> String {
     let time = rfc3339(lossy.time);
     let tags = lossy
@@ -152,7 +152,7 @@ fn drop_fields(
     })?)
 }
 
-/// Checks that a measurement has some fields, in one policy or another.
+/// Checks that a measurement has each of `fields` in at least one policy.
 fn check_fields_exist(
     schema: &Schema,
     (database, measurement): (&str, &str),

@@ -20,7 +20,7 @@ pub fn check_name(name: &str) -> Result<(), QueryError> {
     Ok(())
 }
 
-/// Checks that line protocol can write to a measurement with a name.
+/// Checks that line protocol can represent the measurement name.
 ///
 /// # Errors
 /// When it cannot (`invalid name`).
@@ -43,8 +43,8 @@ pub fn check_measurement_name(name: &str) -> Result<(), QueryError> {
     ))
 }
 
-/// Checks that a statement does not remove something from a database by an old name. It would succeed, as it does for
-/// any database that does not exist, and remove nothing.
+/// Rejects a drop or delete that uses the old name of a renamed database. Otherwise it would succeed without removing
+/// anything, as it does for any database that does not exist.
 ///
 /// # Errors
 /// When writes to the name are forwarded.
@@ -58,7 +58,7 @@ pub fn check_not_old_database(name: &str, schema: &Schema, now_ns: i64) -> Resul
     }
 }
 
-/// As [`check_not_old_database`], for a delete from a measurement. A migration may have stored points under the old
+/// Like [`check_not_old_database`], for a delete from a measurement. A migration may have stored points under the old
 /// name, which can be deleted.
 ///
 /// # Errors
@@ -157,7 +157,7 @@ pub fn check_target(
     Ok(())
 }
 
-/// Returns true if a fully qualified `SELECT` reads a measurement with a name, in any database.
+/// Returns true if a fully qualified `SELECT` reads a measurement called `name`, in any database.
 fn reads_measurement(select: &mut SelectStatement, name: &str, schema: &Schema) -> bool {
     let mut is_read = false;
     visit_measurements(select, &mut |source| {

@@ -7,12 +7,12 @@ use std::thread::{Builder, JoinHandle};
 use tokio::runtime::Handle;
 use tokio::task;
 
-/// The nice value of these threads, which lets short queries go first. When writers use all processors, a query thread
-/// still gets a third of what a writer's thread gets.
+/// The nice value of query threads, which gives priority to short queries. When writers saturate all CPUs, a query
+/// thread still gets a third of the CPU time of a writer thread.
 const NICE: i32 = 5;
 
-/// Runs a query in a thread of its own with a lower priority, where it may block. The runtime's threads cannot lower
-/// theirs, because an unprivileged thread can never raise it again. Threads that the query spawns inherit the priority.
+/// Runs a query on a dedicated low-priority thread, where it may block. Runtime threads are unsuitable because an
+/// unprivileged thread can never raise its priority again. Threads that the query spawns inherit the priority.
 ///
 /// One of the runtime's blocking threads waits for the query, so the limit of blocking threads bounds the query
 /// threads, too.
@@ -48,7 +48,7 @@ mod tests {
             "{before} {query_priority} {child_priority}"
         );
         assert_eq!(priority(), before);
-        let panicked = spawn(move || assert!(before > query_priority, "as it should"));
+        let panicked = spawn(move || assert!(before > query_priority, "expected panic"));
         assert!(panicked.await.is_err());
     }
 }

@@ -54,7 +54,7 @@ pub fn rename_measurement(
     changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
     check_measurement_name(to)?;
-    // A node that lacks points cannot tell whether the name is free.
+    // A node that is not fully synced cannot know whether the name is free.
     changes.check_synced()?;
     changes.catch_up()?;
     let rename = changes.resolve(|schema| {
@@ -85,7 +85,7 @@ Ok(())
     Ok(changes.apply(&SchemaChange::RenameMeasurement(rename))?)
 }
 
-/// Checks that a measurement has a series, in one policy or another.
+/// Checks that a measurement has a series in at least one policy.
 fn check_measurement(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {
     let tables = schema.measurement_tables(database, name);
     if tables.iter().any(|table| table.series_count() > 0) {
@@ -95,8 +95,8 @@ fn check_measurement(schema: &Schema, database: &str, name: &str) -> Result<(), 
     }
 }
 
-/// Checks that a continuous query does not tie a measurement to one of the same name in another database. The rename
-/// would change what the query writes there, or cut it off from its target.
+/// Checks that no continuous query copies the measurement to or from another database via `:MEASUREMENT`. A rename
+/// would change the name that the query writes to, or disconnect the query from its target.
 fn check_back_reference(
     select: &mut SelectStatement,
     database: &str,
@@ -141,7 +141,7 @@ fn edit_queries(
             if after == before {
                 continue;
             }
-            // The step that runs now would find no points under the old name, and still count as done.
+            // The current backfill step would find no points under the old name, and still count as done.
             let mut backfills = database
                 .backfills
                 .iter()

@@ -34,14 +34,14 @@ use super::users;
 
 /// The limits of a request that is executed inline, on the thread that received it.
 pub struct InlineBudget {
-    /// The number of rows to read. Aggregates may read more.
+    /// The maximum number of rows to read. Aggregates may read more.
     rows_max: u64,
-    /// The size of the response in bytes.
+    /// The maximum size of the response in bytes.
     bytes_max: usize,
 }
 
 impl InlineBudget {
-    /// One or two milliseconds, since other tasks of the thread may wait that long.
+    /// One or two milliseconds, an acceptable delay for the thread's other tasks.
     pub const NON_BLOCKING: InlineBudget = InlineBudget {
         rows_max: 6_000,
         bytes_max: 256 << 10,
@@ -66,7 +66,7 @@ pub struct RunningQuery {
 }
 
 impl RunningQuery {
-    /// Lists the request until the returned value is dropped.
+    /// The request stays listed until the returned value is dropped.
     pub fn new(
         request: QueryRequest,
         cancelled: Arc<AtomicBool>,
@@ -89,7 +89,7 @@ struct RequestExecution<'a> {
     encoder: Box<dyn Encode>,
     stream: ResultStream,
     outcome: StatementOutcome,
-    /// The limit of rows while the request is tried inline; `None` for no limit.
+    /// The row limit while the request is tried inline; `None` for no limit.
     rows_max: Option<u64>,
 }
 
@@ -119,7 +119,7 @@ pub fn may_run_inline(query: &Query) -> bool {
     statements.all(|statement| statement_kind(statement).effect == StatementEffect::Reads)
 }
 
-/// Returns true if an inline request may use [`InlineBudget::NON_BLOCKING`]. It must have a single statement about a single
+/// Returns true if an inline request may use [`InlineBudget::NON_BLOCKING`]. It must be a single statement on a single
 /// measurement, so that it needs few scans.
 pub fn may_run_non_blocking(query: &Query) -> bool {
     match query.statements.as_slice() {
@@ -134,8 +134,8 @@ pub fn may_run_non_blocking(query: &Query) -> bool {
     }
 }
 
-/// Executes a request within a budget and returns the whole response, or `None` if it exceeds the budget. If the
-/// request panics, the response is empty, which no valid response is.
+/// Executes a request within a budget and returns the complete response. Returns `None` if it exceeds the budget, and
+/// `Some(None)` if it panics.
 pub fn run_inline(
     service: &QueryService,
     running: &RunningQuery,
@@ -252,7 +252,7 @@ impl<'a> RequestExecution<'a> {
     }
 
     /// Authorizes a statement that is about to run. Admins, and the client that creates the first one, are checked only
-    /// once: as in InfluxDB, a request may drop its own user and create it anew.
+    /// once: as in InfluxDB, a request may drop its own user and recreate it.
     fn authorize(&mut self, id: usize, statement: &Statement) -> Result<(), QueryError> {
         let identity = &self.permit.identity;
         if id == 0 {

@@ -72,7 +72,7 @@ impl RunningQueries {
         }
     }
 
-    /// Tells a request to stop; returns false if the id is unknown.
+    /// Cancels a request; returns false if the id is unknown.
     pub fn kill(&self, id: u64) -> bool {
         let mut registry = self.0.lock();
         let Some(running) = registry.running.get_mut(&id) else {

@@ -103,10 +103,10 @@ pub fn apply(
     Ok(Vec::new())
 }
 
-/// Answers a `SHOW` statement from the catalog's records other than points.
+/// Executes a `SHOW` statement that needs only catalog metadata.
 ///
 /// # Errors
-/// When the object in question does not exist.
+/// When the requested object does not exist.
 pub fn show(
     statement: &Statement,
     engine: &Engine,
@@ -308,7 +308,7 @@ fn series_predicate(
     Ok(selected.or_else(|| to_predicate(condition, &|_| false).ok()))
 }
 
-/// The existing tables in some scopes.
+/// The existing tables that match `scopes`.
 fn tables_in_scopes(
     scopes: &[DeleteScope],
     engine: &Engine,

@@ -43,8 +43,8 @@ use crate::monitor::{Diagnostics, Statistics, collect};
 use crate::statement_summary::StatementRecorder;
 use crate::write::WriteService;
 
-/// A client that reads none of the pending chunks of its response for this time counts as gone. Stalled connections are
-/// closed earlier; this is the only limit for a stream of HTTP/2.
+/// A client that reads no pending chunk for this long is treated as disconnected. Stalled connections are closed
+/// earlier, but this is the only limit for an HTTP/2 stream.
 const CLIENT_READ_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The limits of one statement.
@@ -53,7 +53,7 @@ pub struct QueryLimits {
     pub timeout: Option<Duration>,
     pub memory_bytes_max: usize,
     pub buckets_max: usize,
-    /// The number of requests that execute concurrently; others wait.
+    /// The maximum number of requests that execute concurrently; others wait.
     pub concurrent_max: usize,
     /// How long writes to the old name are forwarded after a rename.
     pub rename_forwarding: Duration,
@@ -74,9 +74,9 @@ pub struct QueryRequest {
     pub encoder: EncoderFactory,
     /// Send every document at once instead of buffering (`chunked=true`).
     pub chunked: bool,
-    /// The request was a GET, for which InfluxDB warns about changes.
+    /// The request was a GET, so statements that change data get a warning, as in InfluxDB.
     pub read_only: bool,
-    /// Counts what is read, if the client wants to know.
+    /// Collects scan statistics, if the client requested them.
     pub cost: Option<Arc<ScanStats>>,
 }
 
@@ -163,7 +163,7 @@ impl QueryService {
         task.await.unwrap_or(Err(QueryError::Killed))
     }
 
-    /// Checks that this node has all points.
+    /// Checks that this node has completed its initial sync.
     ///
     /// # Errors
     /// When other nodes are still copying points to it.
@@ -174,7 +174,7 @@ impl QueryService {
     /// Executes a `SELECT` on the calling thread and passes its rows to `visit`.
     ///
     /// # Errors
-    /// Like any other statement, and the errors of `visit`.
+    /// When the statement or `visit` fails.
     pub fn select(
         &self,
         select: &SelectStatement,
@@ -197,12 +197,11 @@ impl QueryService {
     }
 
     /// Executes the `SELECT … INTO` of a continuous query on the calling thread, which must be allowed to block, and
-    /// returns the number of points written. Statements for several intervals write in common batches, so the order of
-    /// their writes is lost. They can still read points that have just expired for other queries, and stop when
-    /// `cancelled` is set.
+    /// returns the number of points written. The statements share write batches, so their writes are unordered. They
+    /// can still read points that have just expired for other queries, and they stop when `cancelled` is set.
     ///
     /// # Errors
-    /// Like any other statement.
+    /// When the statement fails.
     pub fn run_continuous(
         &self,
         selects: &[SelectStatement],
@@ -227,7 +226,7 @@ impl QueryService {
     /// Executes a `DELETE` on the calling thread.
     ///
     /// # Errors
-    /// Like any other statement.
+    /// When the statement fails.
     pub fn delete(
         &self,
         delete: &DeleteSeries,
@@ -249,8 +248,8 @@ impl QueryService {
         self.apply(statement, &permit, &context).map(drop)
     }
 
-    /// Catches up with the cluster before a user's statements change it. A node that is behind may answer reads by the
-    /// privileges that it knows, but a dropped user must not reach all other nodes through it.
+    /// Catches up with the cluster before a user's statements change it. A lagging node may authorize reads with stale
+    /// privileges, but must not let a dropped user make cluster-wide changes.
     pub(super) fn refresh_privileges(
         &self,
         identity: &Identity,
@@ -280,7 +279,7 @@ impl QueryService {
     /// Executes an internal statement of the server on the calling thread and discards its result.
     ///
     /// # Errors
-    /// Like any other statement.
+    /// When the statement fails.
     pub fn run_internal(&self, statement: &Statement) -> Result<(), QueryError> {
         match statement {
             Statement::Select(select) if select.target.is_some() => {
@@ -368,7 +367,7 @@ impl QueryService {
         }
     }
 
-    /// Answers the `SHOW` statements about the server.
+    /// Executes the `SHOW` statements about the server.
     pub(super) fn show(
         &self,
         statement: &Statement,
@@ -435,7 +434,7 @@ impl Service<QueryRequest> for QueryService {
                     response = tokio::task::block_in_place(run);
                 }
                 if let Some(response) = response {
-                    // A new channel has room. If no chunk is sent, the client is told that the request failed.
+                    // A new channel cannot be full. If no chunk is sent, the client gets an error.
                     let _sent =
                         response.map(|response| chunks.try_send(ResponseChunk::Last(response)));
                     return Ok(receiver);

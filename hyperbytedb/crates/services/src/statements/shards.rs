@@ -21,7 +21,7 @@ pub struct Shard {
     pub start: i64,
     /// Nanoseconds, exclusive.
     pub end: i64,
-    /// When the policy removes the shard, or the shard's end if the policy keeps points for ever.
+    /// When the policy removes the shard, or the shard's end if the policy keeps points forever.
     pub expiry: i64,
 }
 
@@ -30,7 +30,7 @@ pub struct Shard {
 pub struct ShardIds(Mutex<BTreeMap<(String, String, i64), u64>>);
 
 impl ShardIds {
-    /// All shards that hold points, by id.
+    /// All shards that hold points, sorted by id.
     pub fn list(&self, engine: &Engine) -> Vec<Shard> {
         let mut shards = Vec::new();
         let policies: Vec<_> = engine.with_schema(|schema| {
@@ -70,7 +70,7 @@ impl ShardIds {
         *ids.entry(key).or_insert(next)
     }
 
-    /// The first shard of a database's policy, for error messages.
+    /// The id of the first shard of a database's policy, for error messages.
     pub fn first(&self, engine: &Engine, database: &str, policy: &str) -> u64 {
         let shards = self.list(engine);
         let mut policy_shards = shards

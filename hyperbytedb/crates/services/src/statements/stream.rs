@@ -1,4 +1,4 @@
-//! Sends an encoded response in chunks to a client that may be slow or gone.
+//! Sends an encoded response in chunks to a client that may be slow or disconnected.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +22,7 @@ const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub enum ResponseChunk {
     Part(Bytes),
     Last(Bytes),
-    /// Nothing was executed, for a temporary reason.
+    /// A temporary error prevented execution.
     Unavailable(String),
 }
 
@@ -34,7 +34,7 @@ pub struct ResultStream {
     chunks: Option<mpsc::Sender<ResponseChunk>>,
     /// The limit of a buffered response in bytes.
     bytes_max: usize,
-    /// The time without reads after which a client counts as gone.
+    /// A client that reads nothing for this long is treated as disconnected.
     client_timeout: Duration,
     /// The time spent waiting for the client.
     wait_time: Duration,
@@ -90,7 +90,7 @@ impl ResultStream {
         self.buffer.len() > self.bytes_max
     }
 
-    /// Sends the buffer if `full` is true.
+    /// Sends the buffer if the condition holds.
     pub fn send_if(&mut self, full: bool) {
         if full && self.chunks.is_some() && !self.buffer.is_empty() {
             let chunk = Bytes::from(std::mem::take(&mut self.buffer));
@@ -99,7 +99,7 @@ impl ResultStream {
         }
     }
 
-    /// Sends the rest.
+    /// Sends the remaining bytes as the last chunk.
     pub fn finish(&mut self) {
         let rest = Bytes::from(std::mem::take(&mut self.buffer));
         self.send(ResponseChunk::Last(rest));
@@ -147,7 +147,7 @@ impl ResultStream {
         }
     }
 
-    /// Waits for the permit that was released, unless the query is cancelled.
+    /// Reacquires the released permit, unless the query is cancelled.
     fn resume(&mut self, runtime: &Handle) {
         let Some(permit) = &mut self.permit else {
             return;
@@ -220,7 +220,7 @@ mod tests {
         let (chunks, mut receiver) = mpsc::channel(1);
         let stream = ResultStream::new(chunks, Arc::default(), Duration::MAX, Some(permit));
         let sent = tokio::spawn(send_twice(stream));
-        // The second chunk finds no room, so another request can get the permit.
+        // The second chunk blocks on the full channel, so another request can get the permit.
         let other = admission.admit().await.unwrap();
         assert!(receiver.recv().await.is_some());
         assert!(receiver.recv().await.is_some());

@@ -10,7 +10,7 @@ use replication::SchemaChanger;
 use storage::{Database, Engine, SchemaChange, Subscription};
 use url::Url;
 
-/// The maximum number of subscriptions of a database, whose record is written again for each new one.
+/// The maximum number of subscriptions per database. Each new one rewrites the database's record.
 const SUBSCRIPTIONS_MAX: usize = 2_000;
 
 /// Stores a subscription.

@@ -1,11 +1,11 @@
 //! The undelivered points of a retention policy, stored once for all its subscriptions.
 //!
-//! Writes append to a sequence of pages, and each delivery task has a cursor into it. So neither the memory nor the time
-//! of a write depends on the number of destinations. A page is freed when all cursors have passed it, or when the
-//! backlog exceeds its size; a cursor that is left behind counts the points that it has missed.
+//! Writes append to a sequence of pages, and each delivery task has a cursor into it. The cost of a write, in memory
+//! and time, is thus independent of the number of destinations. A page is freed when all cursors have passed it, or
+//! when the backlog exceeds its size; a cursor that is left behind counts the points that it has missed.
 //!
-//! A request is the rest of one page. Sealed pages are shared without a copy. The last page still grows, so a cursor
-//! copies its part of it, but only up to [`COPY_BYTES_MAX`]: beyond that, it seals the page.
+//! Each request carries the unsent part of one page. Sealed pages are shared without copying. The last page is still
+//! growing, so a cursor copies from it up to [`COPY_BYTES_MAX`]; for more than that, it seals the page.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// The largest page, and thus request, unless a single write is larger.
+/// The maximum size of a page, and thus of a request, unless a single write is larger.
 const PAGE_BYTES_MAX: usize = 1 << 20;
 /// A full backlog has at least this many pages, so that it does not drop too much at once.
 const PAGES_MIN: usize = 8;
@@ -25,7 +25,7 @@ const PAGE_SPAN: Duration = Duration::from_secs(1);
 const PAGE_OVERHEAD_BYTES: usize = 256;
 const COPY_BYTES_MAX: usize = 32 << 10;
 
-/// The bytes and points that were appended before some write.
+/// A position in the backlog, as the number of bytes and points appended before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct BacklogPosition {
     bytes: u64,
@@ -113,7 +113,7 @@ impl Backlog {
         }
     }
 
-    /// Appends the line protocol of a write, and drops the oldest pages if there is no room.
+    /// Appends the line protocol of a write, and drops the oldest pages if the backlog is full.
     pub fn append(&self, lines: Vec<u8>, points: u64, delivered_by: &str, now: Instant) {
         let page_bytes_max = PAGE_BYTES_MAX.min(self.bytes_max / PAGES_MIN);
         let mut state = self.state.lock();

@@ -154,7 +154,7 @@ impl SubscriptionDestination {
     }
 }
 
-/// 408 and 429 ask for a retry.
+/// Statuses 408 and 429 are retryable.
 fn is_temporary(status: StatusCode) -> bool {
     matches!(
         status,

@@ -1,4 +1,4 @@
-//! Combines many small batches, so that not every datagram causes a write of its own.
+//! Combines many small batches, to avoid one write per datagram.
 
 use std::collections::HashMap;
 
@@ -48,7 +48,7 @@ impl BatchBuilder {
         }
     }
 
-    /// Returns all points as one batch and resets the collection.
+    /// Returns all points as one batch and resets the builder.
     pub fn take(&mut self) -> Batch {
         let builder = std::mem::take(self);
         let tables = builder.tables.into_iter().map(|buffer| buffer.table);

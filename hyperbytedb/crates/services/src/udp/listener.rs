@@ -20,7 +20,7 @@ use crate::write::{WriteDestination, WriteError, WriteService};
 
 /// The largest possible UDP datagram.
 const DATAGRAM_BYTES_MAX: usize = 64 << 10;
-/// The size of received datagrams in bytes at which a batch is written, even if it has few points.
+/// A batch is written once its datagrams reach this many bytes, even if it has few points.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 
 /// The settings of a UDP listener.
@@ -129,7 +129,7 @@ impl UdpListener {
     }
 }
 
-/// Sleeps until `deadline`, or for ever without one.
+/// Sleeps until `deadline`, or forever without one.
 async fn sleep_until_deadline(deadline: Option<Instant>) {
     match deadline {
         Some(deadline) => tokio::time::sleep_until(deadline).await,
@@ -206,7 +206,7 @@ impl DatagramReceiver {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 
-    /// Waits until there is room for the last batch.
+    /// Queues the last batch, waiting if the queue is full.
     async fn finish(mut self) {
         let batch = self.builder.take();
         if batch.rows() == 0 {

@@ -35,10 +35,10 @@ impl WriteDestination {
         destination
     }
 
-    /// Checks the write against the current privileges and names, and pins the database where that matters.
+    /// Checks the write against the current privileges and names, and pins the database if necessary.
     ///
     /// # Errors
-    /// When the user may not write there, or the database has an old name that is not to be forwarded.
+    /// When the user may not write there, or the write uses an old database name and forwarding is off.
     pub(super) fn authorize(
         &mut self,
         identity: &Identity,
@@ -64,7 +64,7 @@ impl WriteDestination {
         Ok(())
     }
 
-    /// The renames by which the names of measurements are forwarded; `None` if there are none to apply.
+    /// The measurement renames to apply to this write; `None` if there are none.
     pub(super) fn forwarding(&self, schema: &Schema, now_ns: i64) -> Option<MeasurementNames> {
         let database = schema.write_target(&self.database, now_ns).ok()?;
         let names = &database.measurement_names;

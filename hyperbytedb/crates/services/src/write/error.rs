@@ -24,8 +24,8 @@ pub enum WriteError {
     /// No line could be parsed.
     #[error("{reason}")]
     Parse { reason: String, rejected: usize },
-    /// Some points were stored, others refused. `refused` counts all refused points, `dropped` only those that InfluxDB
-    /// counts.
+    /// Some points were stored, others rejected. `rejected` counts all rejected points, `dropped` only those that
+    /// InfluxDB counts.
     #[error("partial write: {reason} dropped={dropped}")]
     Partial {
         reason: String,

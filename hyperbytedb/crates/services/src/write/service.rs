@@ -31,13 +31,13 @@ pub struct WriteRequest {
     pub identity: Identity,
     /// The origin of the points. Those that an authenticated peer has already accepted are not replicated further.
     pub origin: WriteOrigin,
-    /// The header [`PASSED_HEADER`](crate::subscriber::PASSED_HEADER): the servers that have already delivered this write to
-    /// subscribers.
+    /// The [`PASSED_HEADER`](crate::subscriber::PASSED_HEADER) header: the servers that have already
+    /// delivered this write to subscribers.
     pub delivered_by: String,
     pub database: String,
     pub policy: Option<String>,
     pub old_names: OldNamePolicy,
-    /// Set for points of the server that is being migrated.
+    /// Set for points that a migration copies from its source server.
     pub migrated: Option<MigratedWrite>,
     pub precision: Precision,
     /// The number of nodes that must store the write.
@@ -134,7 +134,7 @@ impl WriteService {
     /// Stores points that did not arrive as line protocol.
     ///
     /// # Errors
-    /// Like any other write. Points outside the retention policy cause a partial write.
+    /// When the write fails. Points outside the retention policy cause a partial write.
     pub async fn store(
         &self,
         identity: Identity,
@@ -142,7 +142,7 @@ impl WriteService {
         batch: Batch,
     ) -> Result<(), WriteError> {
         let shared = self.0.clone();
-        // A separate task, so that a panic does not end a caller that stores many batches.
+        // A separate task, so that a panic does not take down a caller that stores many batches.
         let task = tokio::spawn(async move {
             shared
                 .resolve(&identity, &mut destination, WriteOrigin::Local)
@@ -186,7 +186,7 @@ impl WriteState {
         }
     }
 
-    /// Authorizes a write by the current schema. Returns the renames that apply to its measurements.
+    /// Authorizes a write against the current schema. Returns the renames that apply to its measurements.
     async fn resolve(
         &self,
         identity: &Identity,
@@ -221,7 +221,7 @@ impl WriteState {
             policy,
             options,
         } = destination;
-        // Only the node that accepted a point delivers it. For a copy, that was the server that is being migrated.
+        // Only the node that accepted a point delivers it. For migrated points, that was the source server.
         let subscribed = match origin {
             WriteOrigin::Local if options.migrated.is_none() => {
                 self.subscriber

@@ -1,4 +1,4 @@
-//! The digests of a measurement's values by ranges of time.
+//! The digests of a measurement's values by time range.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, Hash, Hasher};
@@ -18,8 +18,7 @@ use crate::table::tombstone::DatabaseTombstone;
 
 /// The number of most recent hours whose digests are cached one by one, since their files still change.
 const RECENT_HOURS_CACHED: i64 = 48;
-/// The maximum number of hours with rows in memory that are listed. A measurement with more counts as busy at all
-/// times.
+/// The maximum number of busy hours (hours with unflushed rows) to list. With more, all hours count as busy.
 const MAX_BUSY_HOURS: usize = 64;
 
 /// A request for the digests of a measurement.
@@ -33,7 +32,7 @@ pub struct DigestQuery {
     pub excluded_hours: Vec<i64>,
 }
 
-/// A range of a measurement's time with its digest.
+/// A time range of a measurement, with its digest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DigestCell {
     /// The first hour of the cell, or of the query if there is a single cell.
@@ -41,7 +40,7 @@ pub struct DigestCell {
     pub digest: Digest,
 }
 
-/// The digests of the cells that have values, in the order of time.
+/// The digests of the cells that have values, in time order.
 pub(crate) fn digest_cells(
     snapshot: &TableSnapshot<'_>,
     cache: &DigestCache,
@@ -103,7 +102,7 @@ fn span_digests(
     {
         return Ok(cached);
     }
-    // A file that has its hours to itself.
+    // Set if a single file covers exactly this span.
     let sole_file = match files.as_slice() {
         [file] if span.hours == hour_range(file) => Some(file),
         _ => None,
@@ -204,7 +203,7 @@ pub(crate) fn series_digests(
     Ok(digests)
 }
 
-/// The hours of rows that are in no file yet; `None` if there are many.
+/// The hours that have unflushed rows; `None` if there are too many.
 pub(crate) fn busy_hours(table: &Table) -> Option<Vec<i64>> {
     let runs: Vec<_> = {
         let inner = table.read();

@@ -30,7 +30,7 @@ pub(crate) fn visit_rows(
     visit: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<()> {
     let created = policy_creation_version(snapshot.state, &name.database, &name.policy);
-    // After a drop, the policy may belong to a successor of the table.
+    // After a drop, the policy may belong to a newer table with the same name.
     let Some(created) = created.filter(|_| !snapshot.table.is_dropped()) else {
         return Ok(());
     };

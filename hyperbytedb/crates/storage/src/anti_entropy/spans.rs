@@ -1,11 +1,11 @@
-//! Divides time into spans with the same set of files. Pure.
+//! Divides time into spans with the same set of files. Does no I/O.
 
 /// Consecutive hours in which the same files may have rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HourSpan {
     /// Both ends included.
     pub hours: (i64, i64),
-    /// Indexes into the list of files, rising.
+    /// Indexes into the list of files, ascending.
     pub files: Vec<usize>,
 }
 

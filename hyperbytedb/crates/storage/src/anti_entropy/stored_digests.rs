@@ -38,7 +38,7 @@ impl TableSnapshot<'_> {
         };
         let mut changes = CatalogTransaction::default();
         changes.digests(&self.table.stored_name, file.id, &digests);
-        // Under this lock files are removed from the catalog, and their digests with them.
+        // Files and their digests are removed from the catalog under this lock.
         let _positions = self.state.positions.lock();
         let is_same_file = |other: &Arc<FileHandle>| other.id == file.id;
         if self.table.is_dropped() || !self.table.read().files.iter().any(is_same_file) {
@@ -47,7 +47,7 @@ impl TableSnapshot<'_> {
         self.state.catalog.prepare(changes)
     }
 
-    /// The newest delete that may hide points of a file; 0 if there is none.
+    /// The sequence number of the newest tombstone that may hide points of a file; 0 if there is none.
     fn newest_tombstone(&self, file: &FileHandle) -> u64 {
         let tombstones = self.tombstones.iter();
         let applicable = tombstones.filter(|tombstone| tombstone.applies_to_file(file));

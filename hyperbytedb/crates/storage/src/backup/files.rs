@@ -23,8 +23,8 @@ use crate::parquet::{COLUMNS_KEY, VERSIONS_KEY};
 use crate::wal::{Wal, decode_names};
 
 impl Manifest {
-    /// The contents of the data files of a stopped engine, except some, and the databases and policies with points in
-    /// its WAL. Unreadable files are left out; their paths are returned with the reasons.
+    /// Builds a manifest from a stopped engine's data files, except `excluded_paths`, and adds the databases and
+    /// policies that have points in its WAL. Unreadable files are skipped and returned with their errors.
     ///
     /// # Errors
     /// When a directory cannot be read.
@@ -96,7 +96,7 @@ fn policies_in_wal(wal_dir: &Path) -> Result<BTreeSet<(String, String)>> {
     Ok(policies)
 }
 
-/// The databases of some policies.
+/// Creates the databases that contain these (database, policy) pairs.
 fn databases_from_policies(policies: &BTreeSet<(String, String)>) -> Vec<Database> {
     let mut databases: BTreeMap<&str, Database> = BTreeMap::new();
     for (database, policy) in policies {
@@ -116,7 +116,7 @@ fn databases_from_policies(policies: &BTreeSet<(String, String)>) -> Vec<Databas
     databases.into_values().collect()
 }
 
-/// The measurement of a file, from its path. Very long names are shortened there.
+/// Parses the table name from a file's path. Very long names are truncated in paths.
 fn parse_table_name(path: &str) -> Option<TableName> {
     let mut parts = path.split('/').map(|part| match part {
         "%00empty" => Some(String::new()),

@@ -19,7 +19,7 @@ use crate::lock::LOCK_FILE;
 use crate::orphans::ORPHAN_SUFFIX;
 use crate::wal::Wal;
 
-/// The directory for a corrupt catalog, below the catalog's own directory.
+/// The subdirectory of the catalog directory to which a corrupt catalog is moved.
 const CORRUPT_CATALOG_DIR: &str = "damaged";
 
 /// The result of rebuilding a catalog.
@@ -34,8 +34,8 @@ pub struct RecoveryReport {
     pub corrupt_catalog: Option<PathBuf>,
 }
 
-/// Rebuilds the catalog of a stopped engine from its data files and its WAL. A corrupt catalog is kept beside the new
-/// one, and supplies the information that files lack. Without one, policies keep points for ever, there are no users,
+/// Rebuilds the catalog of a stopped engine from its data files and its WAL. A corrupt catalog is kept next to the new
+/// one and supplies the information that files lack. Without it, policies keep points forever, there are no users,
 /// and points that were deleted but not yet removed from files are visible again.
 ///
 /// # Errors
@@ -117,7 +117,7 @@ fn move_catalog(meta_dir: &Path) -> Result<PathBuf> {
     Ok(target)
 }
 
-/// The information of a catalog that data files lack.
+/// Records salvaged from a corrupt catalog that data files cannot supply.
 #[derive(Default)]
 struct SalvagedCatalog {
     databases: Vec<Database>,
@@ -170,10 +170,10 @@ impl SalvagedCatalog {
         salvaged
     }
 
-    /// Replaces the assumptions made from files by the information of the catalog.
+    /// Replaces the defaults inferred from data files with the salvaged records.
     fn add_to(self, manifest: &mut Manifest) {
         for database in self.databases {
-            // Files without a record may lie in a directory whose name another database has taken since.
+            // Files without a record may be in a directory whose name another database has taken since.
             let others = manifest.databases.iter_mut();
             for other in others.filter(|other| other.name == database.name) {
                 other.set_name(&unused_name(&database.name, database.created));

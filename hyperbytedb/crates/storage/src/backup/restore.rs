@@ -1,4 +1,4 @@
-//! Writes a new catalog.
+//! Writes a new catalog from a backup manifest.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,11 +19,11 @@ use crate::parquet::footer::Footer;
 /// The number of bytes that are written at once.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// The number of footers that are read at the same time, since each takes a while if the files are in a bucket.
+/// The number of footers that are read concurrently, to hide the latency of S3.
 const CONCURRENT_FOOTER_READS: usize = 16;
 
-/// A number above those of all known files, and of files that were written after the manifest and may be in other
-/// backups or a bucket: file numbers are never reused.
+/// An id at least as high as that of any known file, and of any file written after the manifest, which may be in other
+/// backups or in S3. File ids must never be reused.
 fn last_id(manifest: &Manifest) -> u64 {
     let files = manifest.files();
     let ids = files.flat_map(|file| [file.id, parse_file_id(&file.path).unwrap_or(0)]);
@@ -48,10 +48,10 @@ pub fn restore(config: &EngineConfig, manifest: &Manifest) -> Result<()> {
     restore_from(config, manifest, None)
 }
 
-/// As [`restore`], for files that are in a bucket and stay there until they are read.
+/// Like [`restore`], for files that stay in S3 until they are read.
 ///
 /// # Errors
-/// As [`restore`].
+/// See [`restore`].
 pub fn restore_from(
     config: &EngineConfig,
     manifest: &Manifest,
@@ -117,7 +117,7 @@ pub fn restore_from(
         version: manifest.version,
         file_id: last_id(manifest),
     });
-    // Databases are written last, so that a failed attempt starts anew.
+    // Databases are written last, so that a failed attempt can be retried.
     for database in &manifest.databases {
         changes.database(database);
     }

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use crate::clock::Version;
 
-/// The number of results that are remembered, so that a repeated request is answered and not carried out twice.
+/// The number of results retained, so that a retried request gets its original result and is not executed twice.
 pub const MAX_RETAINED_RESULTS: u64 = 1024;
 
 /// The last change of the Raft log that the catalog contains.
@@ -17,7 +17,7 @@ pub const MAX_RETAINED_RESULTS: u64 = 1024;
 pub struct LastApplied {
     /// Its index in the Raft log; 0 before the first change.
     pub index: u64,
-    /// The position of the last change that affects the schema: the schema index.
+    /// The Raft index of the last change that affects the schema.
     #[serde(default)]
     pub schema_index: u64,
     pub term: u64,
@@ -25,7 +25,7 @@ pub struct LastApplied {
     pub leader: u64,
     /// The version of the last change.
     pub version: Version,
-    /// Tombstones older than this version are forgotten: no node has points that they hide, and older points can only
+    /// Tombstones older than this version are purged: no node has points that they hide, and older points can only
     /// arrive in files.
     #[serde(default)]
     pub purged_below: Version,
@@ -44,7 +44,7 @@ pub struct LastApplied {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppliedResult {
     pub index: u64,
-    /// The id of the request that asked for the change.
+    /// The id of the request that proposed the change.
     pub request_id: String,
     /// The reason for a rejection, the same on every node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -60,7 +60,7 @@ pub struct ChangeRejection {
     pub message: String,
 }
 
-/// The record of applied changes in memory, with the results.
+/// The last applied change and the recent results, in memory.
 pub struct AppliedState {
     inner: Mutex<AppliedStateInner>,
     /// Publishes the Raft index. Each change is visible to all readers before its index is published.
@@ -103,19 +103,19 @@ impl AppliedState {
         self.schema_index.load(Ordering::Acquire)
     }
 
-    /// Subscribes to new positions.
+    /// Subscribes to changes of the applied Raft index.
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<u64> {
         self.index.subscribe()
     }
 
-    /// The result of a request, if it is remembered.
+    /// The result of a request, if it is still retained.
     #[must_use]
     pub fn result(&self, request_id: &str) -> Option<AppliedResult> {
         self.inner.lock().results.get(request_id).cloned()
     }
 
-    /// The remembered results, by position.
+    /// The retained results, sorted by Raft index.
     #[must_use]
     pub fn results(&self) -> Vec<AppliedResult> {
         let mut results: Vec<_> = self.inner.lock().results.values().cloned().collect();
@@ -123,13 +123,13 @@ impl AppliedState {
         results
     }
 
-    /// Takes over the state of another node. Call [`AppliedState::notify_waiters`] afterwards.
+    /// Replaces the state with that of another node. Call [`AppliedState::notify_waiters`] afterwards.
     pub fn replace(&self, applied: LastApplied, results: impl IntoIterator<Item = AppliedResult>) {
         self.inner.lock().results.clear();
         self.set(applied, results);
     }
 
-    /// Takes over the state that the catalog holds now. Call [`AppliedState::notify_waiters`] afterwards.
+    /// Updates the state to match the catalog. Call [`AppliedState::notify_waiters`] afterwards.
     pub fn set(&self, applied: LastApplied, results: impl IntoIterator<Item = AppliedResult>) {
         let index = applied.index;
         self.schema_index
@@ -144,8 +144,8 @@ impl AppliedState {
             .retain(|_, result| result.index + MAX_RETAINED_RESULTS > index);
     }
 
-    /// Notifies the tasks that wait for a position. Changes must be in the schema before this call, since those tasks
-    /// look for them: entries for a database that seems to be missing would be left out for ever.
+    /// Wakes tasks that wait for a Raft index. Changes must be in the schema before this call: otherwise those tasks
+    /// would permanently skip entries for a database that appears to be missing.
     pub fn notify_waiters(&self) {
         let index = self.index();
         self.index.send_replace(index);

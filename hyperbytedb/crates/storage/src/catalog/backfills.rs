@@ -29,7 +29,7 @@ impl CatalogTransaction {
 }
 
 impl Catalog {
-    /// Brings the backfills in the record of a database up to date.
+    /// Updates a database's backfills from their separate records.
     pub(super) fn load_backfills(&self, database: &mut Database) -> Result<()> {
         let queries = database.continuous_queries.iter();
         let queries: HashSet<&String> = queries.map(|query| &query.name).collect();

@@ -17,7 +17,7 @@ pub enum SchemaChange {
     /// An existing database stays as it is, unless `policy` describes another default policy.
     CreateDatabase {
         name: String,
-        /// The name and description of the default policy.
+        /// The name and options of the default policy.
         policy: Option<(String, PolicyChange)>,
     },
     DropDatabase {
@@ -44,9 +44,9 @@ pub enum SchemaChange {
         policy: Option<String>,
         measurements: MeasurementScope,
         series: SeriesPredicate,
-        /// Nanoseconds, included.
+        /// Nanoseconds, inclusive.
         min_time: i64,
-        /// Nanoseconds, included.
+        /// Nanoseconds, inclusive.
         max_time: i64,
     },
     DropMeasurement {
@@ -74,7 +74,7 @@ pub enum SchemaChange {
     SetPassword {
         name: String,
         hash: String,
-        /// Nothing changes if the user has another hash than this one by now.
+        /// If set, the change applies only while the user still has this hash.
         #[serde(rename = "instead_of")]
         expected_hash: Option<String>,
     },
@@ -153,7 +153,7 @@ pub struct MeasurementRename {
     pub renames_seen: u64,
 }
 
-/// A new text for the continuous query that has the old one.
+/// Replaces the text of a continuous query, identified by its old text.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct QueryEdit {
     pub old: String,
@@ -171,7 +171,7 @@ pub enum BackfillStep {
         #[serde(rename = "only_first")]
         if_never_run: bool,
     },
-    /// Ignored if the query has another backfill by now, or if this one has ended.
+    /// Ignored if this backfill has ended or been replaced.
     Progress {
         /// The backfill's `created`.
         #[serde(rename = "of")]

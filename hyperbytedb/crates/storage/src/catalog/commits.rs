@@ -1,5 +1,5 @@
-//! Counts the transactions of the catalog. The WAL records the count, too: if the log of a RocksDB database is corrupt,
-//! RocksDB opens the database with the records before the corruption, and does not report the missing ones.
+//! Counts the catalog's transactions. The WAL records the count too, to detect lost ones: if RocksDB's own log is
+//! corrupt, RocksDB opens with the records before the corruption and does not report the missing ones.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -73,8 +73,8 @@ impl CommitCounter {
         self.is_complete
     }
 
-    /// The number of the next transaction, which may give the catalog another id. It counts even if the transaction
-    /// fails, since it may be on disk nevertheless.
+    /// Assigns the number of the next transaction, which may change the catalog's id. The count advances even if the
+    /// transaction fails, since it may still have reached the disk.
     pub fn next_number(&mut self, identity: Option<CatalogIdentity>) -> u64 {
         self.db_id = identity.map(|identity| identity.db_id).or(self.db_id);
         self.count += 1;

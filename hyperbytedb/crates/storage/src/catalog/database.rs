@@ -17,14 +17,14 @@ pub const DEFAULT_POLICY: &str = "autogen";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
     pub name: String,
-    /// Nanoseconds, 0 = for ever.
+    /// Nanoseconds, 0 = forever.
     pub duration_ns: i64,
     /// Nanoseconds: InfluxDB's shard group duration.
     pub shard_duration_ns: i64,
-    /// The maximum nanoseconds that accepted points may lie after now; 0 = no limit.
+    /// How far in the future a written point may be, in nanoseconds; 0 = no limit.
     #[serde(default)]
     pub future_limit_ns: i64,
-    /// The maximum nanoseconds that accepted points may lie before now; 0 = no limit.
+    /// How far in the past a written point may be, in nanoseconds; 0 = no limit.
     #[serde(default)]
     pub past_limit_ns: i64,
     pub replication: u64,
@@ -42,7 +42,7 @@ pub struct Database {
     pub name: String,
     pub created: Version,
     pub policies: Vec<Policy>,
-    /// Names no existing policy if the default one was dropped.
+    /// May name a policy that has been dropped.
     pub default_policy: String,
     /// In the order in which they were created.
     #[serde(default)]
@@ -110,8 +110,8 @@ pub fn shard_group(time: i64, duration: i64) -> (i64, i64) {
     (start, start.saturating_add(duration - 1))
 }
 
-/// The requested duration, but at least an hour, and no longer than makes sense for the policy's own duration
-/// (InfluxDB's normalisation).
+/// InfluxDB's normalisation of a shard duration: at least an hour, and derived from the policy's duration if
+/// `requested_ns` is 0.
 #[must_use]
 pub fn normalised_shard_duration(requested_ns: i64, duration_ns: i64) -> i64 {
     match requested_ns {
@@ -137,7 +137,7 @@ impl Policy {
         }
     }
 
-    /// Creates a policy from the description of a statement.
+    /// Creates a policy from the options of a statement.
     ///
     /// # Errors
     /// When a duration is invalid, with InfluxDB's message.
@@ -168,7 +168,7 @@ impl Policy {
             && self.replication == other.replication
     }
 
-    /// Returns true if the policy matches the description of a statement. An omitted option matches any value.
+    /// Returns true if the policy matches the options of a statement. An omitted option matches any value.
     #[must_use]
     pub fn matches(&self, change: &PolicyChange) -> bool {
         let option_matches = |requested: Option<i64>, current: i64| {
@@ -187,8 +187,8 @@ impl Policy {
                 .is_none_or(|requested| requested == self.replication)
     }
 
-    /// The length of a partition of its files in nanoseconds, at most `max_partition_ns`: an hour if shards are shorter than
-    /// a day, so that files expire about when shards would.
+    /// The partition length in nanoseconds, at most `max_partition_ns`. It is an hour if shards are shorter than a day,
+    /// so that files expire about when shards would.
     #[must_use]
     pub fn partition_ns(&self, max_partition_ns: i64) -> i64 {
         if self.shard_duration_ns < DAY_NS {
@@ -217,7 +217,7 @@ impl Policy {
         cutoff.saturating_sub(offset)
     }
 
-    /// The times of points that writes may contain by the policy's write limits, both ends included.
+    /// The inclusive time range in which the policy's past and future limits allow writes.
     #[must_use]
     pub fn write_window(&self, now_ns: i64) -> (i64, i64) {
         let from = match self.past_limit_ns {
@@ -285,7 +285,7 @@ impl Database {
         }
     }
 
-    /// Returns true if users see its data in another way than it is stored.
+    /// Returns true if a rename or `ALTER FIELD` makes the visible schema differ from the stored one.
     #[must_use]
     pub fn is_altered(&self) -> bool {
         self.stored_as.is_some()
@@ -302,7 +302,7 @@ impl Database {
         types.get(field).copied()
     }
 
-    /// Forgets the declared types of a measurement's dropped fields.
+    /// Removes the declared types of a measurement's dropped fields.
     pub(crate) fn remove_declared_types(
         &mut self,
         measurement: &str,

@@ -8,8 +8,8 @@ use crate::error::Result;
 
 /// A sum of values that does not depend on their order.
 ///
-/// Each value counts with its series, field, type, time and version. The sum is modulo 2^128: with exclusive or, two
-/// missing values with the same hash would cancel each other out.
+/// Each value is hashed with its series, field, type, time and version. The hashes are added modulo 2^128: with XOR,
+/// two missing values with the same hash would cancel each other out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Digest {
     pub values: u64,
@@ -34,7 +34,7 @@ impl Digest {
 pub struct FileDigests {
     /// The number of the newest tombstone that the digests take into account.
     pub tombstone: u64,
-    /// Hours since 1970, rising.
+    /// Hours since 1970, ascending.
     pub hours: Vec<(i64, Digest)>,
 }
 

@@ -7,18 +7,18 @@ use serde::{Deserialize, Serialize};
 use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
 
-/// A Parquet file of one measurement and one partition of time.
+/// A Parquet file of one measurement and one time partition.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct FileEntry {
-    /// Unique on this node and rising.
+    /// Unique on this node and increasing.
     pub id: u64,
     /// The path below the data directory.
     pub path: String,
     pub rows: u64,
     pub bytes: u64,
-    /// Nanoseconds, included.
+    /// Nanoseconds, inclusive.
     pub min_time: i64,
-    /// Nanoseconds, included.
+    /// Nanoseconds, inclusive.
     pub max_time: i64,
     pub min_version: Version,
     pub max_version: Version,
@@ -26,11 +26,11 @@ pub struct FileEntry {
     pub has_versions: bool,
     /// The field columns that have a value in the file.
     pub columns: Vec<ColumnDef>,
-    /// The times (both ends included) in which a column has values, by its name in the file. Only contains columns
-    /// without values in some of the file's partitions.
+    /// The inclusive time ranges in which a column has values, by physical name. Lists only columns that have no values
+    /// in some of the file's partitions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub column_spans: BTreeMap<String, Vec<(i64, i64)>>,
-    /// The times (both ends included) in which the file has rows. Empty unless some of its partitions have none.
+    /// The inclusive time ranges in which the file has rows. Empty unless some of its partitions have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub row_spans: Vec<(i64, i64)>,
     /// Tag columns of the file.
@@ -54,7 +54,7 @@ fn is_zero(number: &u64) -> bool {
 /// The version column, present only in files whose rows may have different versions.
 pub const VERSION_COLUMN: &str = "_version";
 
-/// The prefix of columns of tags whose key has another meaning as a column name.
+/// The prefix of a tag's column if the tag key clashes with another column name.
 pub const TAG_PREFIX: &str = "__tag__";
 
 /// The column with the versions of a field's values that are older than their rows.
@@ -70,7 +70,7 @@ impl FileEntry {
         (self.min_version, self.max_version)
     }
 
-    /// The times in which the file may have rows, both ends included.
+    /// The time ranges in which the file may have rows, both ends included.
     #[must_use]
     pub fn times(&self) -> Vec<(i64, i64)> {
         let bounds = (self.min_time, self.max_time);
@@ -83,7 +83,7 @@ impl FileEntry {
         }
     }
 
-    /// Returns true if the file may have rows in a range of time (both ends included).
+    /// Returns true if the file may have rows in a time range (both ends included).
     #[must_use]
     pub fn has_rows(&self, time: (i64, i64)) -> bool {
         let overlaps = |(from, to): &(i64, i64)| *from <= time.1 && *to >= time.0;
@@ -91,7 +91,7 @@ impl FileEntry {
             && (self.row_spans.is_empty() || self.row_spans.iter().any(overlaps))
     }
 
-    /// Returns true if a column may have a value in a range of time (both ends included).
+    /// Returns true if a column may have a value in a time range (both ends included).
     #[must_use]
     pub fn has_values(&self, physical: &str, time: (i64, i64)) -> bool {
         self.has_rows(time)
@@ -99,7 +99,7 @@ impl FileEntry {
             && self.column_spans_overlap(physical, time)
     }
 
-    /// As [`FileEntry::has_values`], for a column that the file has and a range in which it has rows.
+    /// Like [`FileEntry::has_values`], for a column that the file has and a range in which it has rows.
     #[must_use]
     pub fn column_spans_overlap(&self, physical: &str, time: (i64, i64)) -> bool {
         let overlaps = |(from, to): &(i64, i64)| *from <= time.1 && *to >= time.0;
@@ -109,7 +109,7 @@ impl FileEntry {
 
     /// Returns a predicate for whether the file has a physical column, optimised for the expected number of calls.
     pub fn column_lookup(&self, calls: usize) -> impl Fn(&str) -> bool {
-        /// Fewer searches take less time than building a set.
+        /// For fewer calls, a linear search is faster than building a set.
         const MIN_CALLS_FOR_SET: usize = 32;
         let names = || self.columns.iter().map(|column| column.physical.as_str());
         let set: Option<HashSet<&str>> = (calls >= MIN_CALLS_FOR_SET).then(|| names().collect());

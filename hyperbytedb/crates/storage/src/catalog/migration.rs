@@ -1,10 +1,10 @@
 //! The record of a migration from another server.
 //!
-//! The result of a migration is the other server's final state, with everything that clients did here applied on top.
+//! The result of a migration is the source server's final state, with all changes by local clients applied on top.
 //! For points, versions ensure that (`clock/migrated.rs`). For the schema, this record does: while a migration is open,
-//! every change is stored here by the transaction that makes it. The record thus knows which objects the migration has
-//! created and may update or drop, and what clients have done to them. It is part of the cluster's schema, so it is the
-//! same on all nodes and does not depend on any file of the command.
+//! every change is stored here by the transaction that makes it. The record thus tracks which objects the migration has
+//! created and may update or drop, and how clients have changed them. It is part of the cluster's schema, so it is the
+//! same on all nodes and does not depend on any file that the `migrate` command keeps.
 
 mod changes;
 
@@ -30,34 +30,34 @@ pub struct Migration {
     pub number: u32,
     pub opened: Version,
     pub closed: Option<Version>,
-    /// Counts the changes of clients, so that a plan from before one of them is not carried out.
+    /// Incremented by each client change, so that a stale plan is not executed.
     pub revision: u64,
     /// The version of the data that the latest run copies.
     pub last_run: Option<Version>,
-    /// Facts by which the other server is recognised.
+    /// Fingerprints that identify the source server.
     #[serde(rename = "source_marks")]
     pub source_fingerprints: BTreeSet<String>,
-    /// By the name here.
+    /// Keyed by the local database name.
     pub databases: BTreeMap<String, MigratedDatabase>,
     pub users: BTreeMap<String, MigratedUser>,
-    /// The time of the source that users were last taken from, in nanoseconds since 1970.
+    /// The time of the source snapshot that users were last copied from, in nanoseconds since 1970.
     pub users_as_of_ns: i64,
-    /// The databases of all finished migrations. Copying into one again would bring back points deleted since.
+    /// The databases of all finished migrations. Copying into one again would resurrect points deleted since.
     pub finished_databases: BTreeSet<String>,
 }
 
-/// Who decides about an object of the schema.
+/// Who controls a schema object during a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ownership {
-    /// The migration may create it. If it exists, it was here before, and stays.
+    /// The migration may create it. If it exists, it predates the migration and is left unchanged.
     #[default]
     Unclaimed,
-    /// The migration has created it, and keeps it equal to the other server's.
+    /// The migration has created it, and keeps it in sync with the source server.
     Migration,
     /// A client has created it.
     Client,
-    /// A client has dropped it, so nothing of the other server's comes back, even into a successor.
+    /// A client has dropped it, so nothing more is copied into it, even if it is recreated.
     Dropped,
 }
 
@@ -66,20 +66,20 @@ pub struct MigratedDatabase {
     pub ownership: Ownership,
     /// `None` if the migration does not copy into it.
     pub link: Option<SourceLink>,
-    /// Whether the other server decides which policy is the default.
+    /// Whether the source server decides which policy is the default.
     pub follows_default_policy: bool,
     pub policies: BTreeMap<String, MigratedPolicy>,
 }
 
-/// The connection between a database here and one of the other server.
+/// Links a local database to a database on the source server.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SourceLink {
     pub source_name: String,
-    /// The time of the newest source of the schema, in nanoseconds since 1970.
+    /// The time of the source snapshot that the schema was last copied from, in nanoseconds since 1970.
     pub schema_as_of_ns: i64,
     /// The statements that create its continuous queries when the migration is finished.
     pub queries: Vec<String>,
-    /// The other server has dropped the database.
+    /// The source server has dropped the database.
     pub is_removed: bool,
     /// Some step has selected all its policies and times.
     #[serde(rename = "was_selected_whole")]
@@ -91,13 +91,13 @@ pub struct SourceLink {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RunRecord {
     pub version: Version,
-    /// The time of its source, in nanoseconds since 1970.
+    /// The time of its source snapshot, in nanoseconds since 1970.
     pub as_of_ns: i64,
-    /// It has read all of its source, and found all of it here.
+    /// The run has read its entire source and found all of that data here.
     pub is_verified: bool,
-    /// It has selected only some policies or times.
+    /// The run selected only some policies or times.
     pub is_partial: bool,
-    /// Its source was a data directory, as that of a final run is.
+    /// The source was a data directory, as it is in a final run.
     pub is_from_directory: bool,
 }
 
@@ -112,17 +112,17 @@ pub struct MigratedPolicy {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct MigratedUser {
     pub ownership: Ownership,
-    /// The hash that was last set. A login replaces it in the user's record by a stronger one of the same password.
+    /// The hash that was last set. A login may upgrade the hash in the user's record, but not this one.
     pub hash: String,
     /// Whether a client has set that hash.
     pub has_client_password: bool,
-    /// As a client has set it.
+    /// The admin flag, if a client has set it.
     pub admin: Option<bool>,
     /// By database.
     pub privileges: BTreeMap<String, PrivilegeEdit>,
 }
 
-/// The combined effect of the statements of clients on a user's privilege.
+/// The combined effect of clients' statements on a user's privilege.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PrivilegeEdit {
@@ -130,7 +130,7 @@ pub enum PrivilegeEdit {
     Revoke(Privilege),
 }
 
-/// A step of a migration that all nodes take.
+/// A step of a migration that all nodes apply.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MigrationStep {
@@ -142,7 +142,7 @@ pub enum MigrationStep {
         #[serde(rename = "forgets_users")]
         reset_users: bool,
     },
-    /// Assigns the version of a run whose source is from this time.
+    /// Assigns a version to a run whose source snapshot was taken at this time.
     BeginRun {
         as_of_ns: i64,
     },
@@ -150,16 +150,16 @@ pub enum MigrationStep {
         database: String,
         link: SourceLink,
     },
-    /// Records the time of the source that users are taken from.
+    /// Records the time of the source snapshot that users are copied from.
     SyncUsers {
         as_of_ns: i64,
     },
-    /// Changes the schema on behalf of the other server, unless a client has changed it since `revision`.
+    /// Changes the schema on behalf of the source server, unless a client has changed it since `revision`.
     Apply {
         revision: u64,
         change: Box<SchemaChange>,
     },
-    /// Removes what was copied into a range of time before a run. Nanoseconds, both ends included.
+    /// Removes the points that earlier runs copied into a time range. Nanoseconds, both ends included.
     Replace {
         database: String,
         policy: String,
@@ -176,15 +176,15 @@ pub enum MigrationStep {
     },
 }
 
-/// A range of time that a run has copied and verified on this node. It only saves work, so each node keeps its own.
+/// A time range that a run has copied and verified on this node. It only saves work, so each node keeps its own.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VerifiedRange {
     /// Nanoseconds, both ends included.
     pub time: (i64, i64),
     pub run: Version,
-    /// Identifies what the other server held.
+    /// Identifies the source server's data in this range.
     pub fingerprint: String,
-    /// The result, in the encoding of the command.
+    /// The result, as encoded by the `migrate` command.
     pub summary: String,
 }
 
@@ -199,7 +199,7 @@ impl Migration {
         MigrationVersions::new(self.number, self.opened)
     }
 
-    /// Returns true if its data may still arrive: it is open, or not all nodes have everything from before its end.
+    /// Returns true if its data may still arrive: it is open, or some node may still lack data from before it closed.
     pub(crate) fn needs_tombstones(&self, purged_below: Version) -> bool {
         self.closed.is_none_or(|closed| closed >= purged_below)
     }

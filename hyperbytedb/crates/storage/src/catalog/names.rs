@@ -24,10 +24,10 @@ pub struct Rename {
     pub forward_until_ns: i64,
 }
 
-/// A one-to-one mapping between current and stored names. The catalog keeps the renames that it follows from.
+/// A one-to-one mapping between current and stored names. The catalog stores the renames it is derived from.
 ///
-/// Every write and every schema change works on a copy. The collections are persistent, so that neither a copy nor a
-/// change of one takes longer the more renames there have been.
+/// Every write and every schema change works on a copy. The collections are persistent, so copying and updating stay
+/// cheap however many renames there have been.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Rename>", into = "Vec<Rename>")]
 pub struct MeasurementNames(Arc<NameMapping>);
@@ -41,7 +41,7 @@ struct NameMapping {
     current: RedBlackTreeMapSync<String, String>,
     /// By old name: the stored name of the measurement that had it, and the index of its rename.
     old: RedBlackTreeMapSync<String, (String, usize)>,
-    /// For a measurement whose name a rename has given to another one: that other one. Both by their stored names.
+    /// Maps a measurement to the one that took over its name in a rename. Both are stored names.
     successors: RedBlackTreeMapSync<String, String>,
 }
 
@@ -52,7 +52,7 @@ pub fn unused_name(name: &str, version: Version) -> String {
 }
 
 impl MeasurementNames {
-    /// The renames from an index on, oldest first.
+    /// The renames starting at `index`, oldest first.
     pub fn renames_from(&self, index: usize) -> impl Iterator<Item = &Rename> {
         (index..self.len()).filter_map(|index| self.0.renames.get(index))
     }
@@ -86,14 +86,14 @@ impl MeasurementNames {
         self.0.current.iter()
     }
 
-    /// Returns true if a measurement was renamed from a name, and none to it since.
+    /// Returns true if `name` is the former name of a measurement, and no rename has reused it.
     #[must_use]
     pub fn is_old(&self, name: &str) -> bool {
         self.0.old.contains_key(name)
     }
 
-    /// The measurement that takes the writes to an old name. If the renamed measurement was dropped and another one has
-    /// taken its name, it is that one.
+    /// The measurement that receives writes to an old name. If the renamed measurement was dropped and another has
+    /// taken its name, that one receives them.
     #[must_use]
     pub fn forwarded(&self, name: &str, now_ns: i64) -> Option<&str> {
         let (renamed, index) = self.0.old.get(name)?;
@@ -106,7 +106,7 @@ impl MeasurementNames {
         successors.last().map(|stored| self.current(stored))
     }
 
-    /// The stored names of the measurements whose name the renames from an index on have changed.
+    /// The stored names of the measurements affected by the renames starting at `index`.
     pub(crate) fn affected_from(&self, index: usize) -> impl Iterator<Item = String> {
         let names = self.renames_from(index).flat_map(|rename| {
             [&rename.from, &rename.to].map(|name| [name.clone(), unused_name(name, rename.version)])
@@ -126,7 +126,7 @@ impl MeasurementNames {
     pub(crate) fn push(&mut self, rename: Rename) {
         let Rename { from, to, .. } = &rename;
         let (renamed, displaced) = (self.stored(from).to_string(), self.stored(to).to_string());
-        // A node that has not heard of the rename may accept points under the new name. They must stay readable.
+        // A node that has not applied the rename yet may accept points under the new name. They must stay readable.
         self.swap(to, &unused_name(to, rename.version));
         self.swap(from, to);
         // A later measurement with the old name gets a directory that begins with that name.

@@ -29,7 +29,7 @@ pub struct ColumnDef {
     pub physical: String,
 }
 
-/// The type that `ALTER FIELD` gave a field. Writes must have it, and readers get all values in it.
+/// The type that `ALTER FIELD` gave a field. Writes must use this type, and reads cast all values to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeclaredType(#[serde(with = "field_type")] pub FieldType);
 
@@ -132,15 +132,15 @@ pub struct Tombstone {
     pub policy: Option<String>,
     /// By the names that measurements had at the time of the delete.
     pub measurements: MeasurementScope,
-    /// These names by stored name, where the difference decides whether the delete applies.
+    /// Maps stored names to those names, where the difference affects whether the delete applies.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub renamed: BTreeMap<String, String>,
     pub series: SeriesPredicate,
-    /// Nanoseconds, included.
+    /// Nanoseconds, inclusive.
     pub min_time: i64,
-    /// Nanoseconds, included.
+    /// Nanoseconds, inclusive.
     pub max_time: i64,
-    /// Rises with each tombstone that this node receives.
+    /// Increases with each tombstone that this node receives.
     pub seq: u64,
     /// The last WAL entry when this node received it.
     #[serde(rename = "log_position")]
@@ -168,7 +168,7 @@ impl Tombstone {
         !self.is_replacement()
     }
 
-    /// Returns true if a migration made it, to remove what it had copied before.
+    /// Returns true if a migration created it to remove data that it had copied earlier.
     #[must_use]
     pub fn is_replacement(&self) -> bool {
         self.floor != Version::ZERO && self.version.is_migrated()
@@ -190,7 +190,7 @@ impl Tombstone {
     }
 }
 
-/// A query that runs by itself.
+/// A `SELECT … INTO` that the server runs periodically.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContinuousQuery {
     pub name: String,
@@ -213,7 +213,7 @@ pub struct LastRun {
     pub at_ns: i64,
 }
 
-/// The computation of a continuous query over the past.
+/// A run of a continuous query over a past time range.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backfill {
     /// The name of the continuous query.
@@ -227,9 +227,9 @@ pub struct Backfill {
 /// The requested time range of a backfill, in nanoseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackfillRange {
-    /// Included; `None`: the oldest point of the query's sources.
+    /// Inclusive; `None`: the oldest point of the query's sources.
     pub from_ns: Option<i64>,
-    /// Not included.
+    /// Exclusive.
     pub to_ns: i64,
 }
 
@@ -245,7 +245,7 @@ pub struct BackfillProgress {
     pub points: u64,
     /// The error of the latest attempt, if it failed.
     pub error: Option<String>,
-    /// The first reason for which points could not be written and are missing.
+    /// The first error that rejected points; those points are missing.
     #[serde(rename = "refused")]
     pub rejection: Option<String>,
 }
@@ -266,7 +266,7 @@ pub enum BackfillState {
 pub struct Subscription {
     pub name: String,
     pub policy: String,
-    /// `ALL` or `MATCH_ALL_REGEX`.
+    /// `ALL` or `ANY`.
     pub mode: String,
     pub destinations: Vec<String>,
 }
@@ -353,7 +353,7 @@ mod tests {
         assert!(fields(&["f", "g"]).covers(&fields(&["g"])));
         assert!(!fields(&["f"]).covers(&fields(&["f", "g"])));
         assert!(!fields(&["f"]).covers(&single));
-        // The types of the fields would not be free any more.
+        // Only a field delete frees the fields' types, so no other delete covers it.
         assert!(!single.covers(&fields(&["f"])));
         assert!(!MeasurementScope::All.covers(&fields(&["f"])));
     }

@@ -11,13 +11,13 @@ use crate::catalog::record::{Tombstone, User};
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SchemaSnapshot {
     pub applied: LastApplied,
-    /// By name.
+    /// Sorted by name.
     pub databases: Vec<Database>,
     /// In the order in which they were created.
     pub users: Vec<User>,
-    /// With the stored names of their databases, by version. Numbers that each node assigns by itself are 0.
+    /// Each with the stored name of its database, sorted by version. Node-local numbers are 0.
     pub tombstones: Vec<(String, Tombstone)>,
-    /// By position.
+    /// Sorted by Raft index.
     pub results: Vec<AppliedResult>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<Migration>,

@@ -18,13 +18,13 @@ use super::{
 use crate::clock::trust::ClockRecord;
 use crate::wal::Watermarks;
 
-/// Changes that are applied together, all or none.
+/// Changes that are applied atomically.
 #[derive(Default)]
 pub struct CatalogTransaction {
     pub(super) batch: WriteBatch,
     /// The identity that the transaction gives the catalog.
     pub(super) identity: Option<CatalogIdentity>,
-    /// The format that the catalog needs at least for these records.
+    /// The minimum catalog format that these records require.
     pub(super) format: u64,
 }
 
@@ -210,7 +210,7 @@ impl CatalogTransaction {
         }
     }
 
-    /// Removes a file from the catalog that stays on disk.
+    /// Removes a file from the catalog but leaves it on disk.
     pub fn remove_file_entry(&mut self, table: &TableName, file: &FileEntry) {
         for kind in [FILE, SUMS] {
             self.batch

@@ -1,4 +1,4 @@
-//! Migrations of catalogs that earlier versions wrote.
+//! Upgrades catalogs written by earlier versions.
 
 use std::collections::BTreeMap;
 

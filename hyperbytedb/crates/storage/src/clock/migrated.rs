@@ -1,11 +1,11 @@
 //! The versions of data that a migration copies from another server.
 //!
-//! Whatever clients do on this node must win over the other server's data, whichever arrives first. So that data gets
+//! Client writes and deletes must win over migrated data, whichever arrives first. Migrated data therefore gets
 //! versions below those of any client, and the ordinary rule decides: the highest version wins, and a tombstone hides
 //! lower ones. The versions come from a band that a clock would issue in 1971, a year that no machine resets to.
 //!
 //! Each migration has its own range in the band, below those of earlier migrations, whose data it must not replace.
-//! Within a range, versions follow the time at which the other server held the data. A backup therefore replaces the
+//! Within a range, versions follow the time at which the source server held the data. A backup therefore replaces the
 //! copies of writes that arrived before it was taken, and leaves later ones alone.
 
 use super::{COUNTER_BITS, NODE_BITS, Version};
@@ -15,7 +15,7 @@ const BAND_END: u64 = 1 << 58;
 const RANGE_LENGTH: u64 = 1 << 40;
 /// Orders copies that arrive within one millisecond. The remaining bits last for two years.
 const TICK_BITS: u32 = 4;
-/// The start of a range is left to sources from before the migration was opened, one version for each run.
+/// Versions reserved at the start of a range for snapshots taken before the migration was opened, one per run.
 const EARLY_RUNS: u64 = 1 << 20;
 
 impl Version {
@@ -33,13 +33,13 @@ impl Version {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MigrationVersions {
     pub first: Version,
-    /// Excluded.
+    /// Exclusive.
     pub end: Version,
     opened_ms: u64,
 }
 
 impl MigrationVersions {
-    /// The number of migrations that the band has room for.
+    /// The number of migrations that fit in the band.
     pub(crate) const MAX_MIGRATIONS: u32 = ((BAND_END - BAND_START) / RANGE_LENGTH) as u32;
 
     /// The range of a migration. The first one has the number 1.
@@ -67,7 +67,7 @@ impl MigrationVersions {
         self.version_at(millis, (counter + 1).min((1 << TICK_BITS) - 1))
     }
 
-    /// The version of the other server's state at a time, in nanoseconds since 1970. It is above the copies that had
+    /// The version of the source server's state at a time, in nanoseconds since 1970. It is above the copies that had
     /// arrived by then.
     #[must_use]
     pub fn for_snapshot(&self, time_ns: i64) -> Version {
@@ -80,7 +80,7 @@ impl MigrationVersions {
 
     fn version_at(&self, millis: u64, tick: u64) -> Version {
         let offset = EARLY_RUNS + ((millis - self.opened_ms) << TICK_BITS) + tick;
-        // Room remains for runs, each of which needs a higher version than the last.
+        // Leave versions at the end for runs, each of which needs a higher version than the last.
         Version(self.first.0 + offset.min(RANGE_LENGTH - EARLY_RUNS))
     }
 }

@@ -15,13 +15,13 @@ use serde::{Deserialize, Serialize};
 
 const MINUTE_NS: i64 = 60_000_000_000;
 
-/// 2020: a clock that shows less has not been set yet.
+/// 2020: a clock that shows an earlier time has not been set yet.
 const MIN_VALID_TIME_NS: i64 = 18_262 * DAY_NS;
 /// How far the wall clock may drift from the monotonic clock between two checks.
 const MAX_DRIFT_NS: i64 = HOUR_NS;
-/// How far the clock may advance while the node is off, which nothing measures.
+/// How far the clock may advance during downtime, which the monotonic clock cannot measure.
 const MAX_DOWNTIME_NS: i64 = 7 * DAY_NS;
-/// The running time after which a steady suspect clock counts as right.
+/// The running time after which a steady suspect clock is trusted.
 const PROBATION: Duration = Duration::from_secs(24 * 3600);
 
 /// Both clocks at one moment.
@@ -109,7 +109,7 @@ struct SuspectClock {
     steady: Duration,
 }
 
-/// What is known about the wall clock.
+/// Tracks whether the wall clock is trusted or suspect.
 #[derive(Debug, Default)]
 pub struct ClockTrust {
     /// `None` until a node without data has seen a clock that is set.
@@ -118,7 +118,7 @@ pub struct ClockTrust {
 }
 
 impl ClockTrust {
-    /// The state at the start of a node.
+    /// Restores the state when a node starts.
     pub fn resume(record: ClockRecord, start: Instant) -> Self {
         let mut trusted = ClockReference::before_start(record.trusted_ns, start);
         if record.suspect.is_some() {
@@ -134,10 +134,10 @@ impl ClockTrust {
         }
     }
 
-    /// Takes a reading into account. Returns true if points may be expired by it.
+    /// Updates the state from a reading. Returns true if the reading may be used to expire points.
     pub fn check(&mut self, now: ClockReading) -> bool {
         if now.wall_ns < MIN_VALID_TIME_NS {
-            // Such a time expires nothing, and setting the clock later is no jump.
+            // Such a time expires nothing, and setting the clock later is not a jump.
             return true;
         }
         match self.steady_time_if_suspect(now) {
@@ -167,7 +167,7 @@ impl ClockTrust {
         }
     }
 
-    /// Accepts a reading as right.
+    /// Accepts a reading as correct.
     pub fn confirm(&mut self, now: ClockReading) {
         self.trusted = Some(ClockReference::measured(now));
         self.suspect = None;

@@ -36,8 +36,8 @@
 //! # Bounds
 //!
 //! A job has limits on its input files and on their series, which bound its memory. If a slot has more, the oldest
-//! files go first. The limits give way only to include a pair of overlapping files, without which the job would make no
-//! progress, and to keep files together that were written together. A corrupt file is never an input.
+//! files go first. The limits are exceeded only to include a pair of overlapping files, without which the job would
+//! make no progress, and to keep together files that were written together. A corrupt file is never an input.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,12 +52,11 @@ const MAX_INPUT_FILES: usize = 64;
 const MAX_TIER_FILES: usize = 16;
 /// The maximum number of files that one compaction writes.
 const MAX_OUTPUT_FILES: u64 = 8;
-/// Milliseconds after the end of a wide slot's time before the slot is created.
+/// How long after a wide slot has ended it may be formed, in milliseconds.
 const WIDEN_AFTER_MS: u64 = 24 * 3_600_000;
-/// Late rows are compacted into a wide file at once if there is at least one for this many rows of the file.
+/// Late rows are compacted into a wide file immediately if there is at least one per this many rows of the file.
 const LATE_ROW_RATIO: u64 = 16;
-/// Fewer late rows wait longer: this time, multiplied by the rows needed and divided by the rows there are.
-/// Milliseconds.
+/// Fewer late rows wait for this delay times (required rows / actual rows), in milliseconds.
 const LATE_ROW_DELAY_MS: u64 = 24 * 3_600_000;
 /// The maximum wait of late rows, in milliseconds.
 const MAX_LATE_ROW_DELAY_MS: u64 = 30 * 24 * 3_600_000;
@@ -119,14 +118,14 @@ pub(crate) enum CompactionKind {
     LateRows,
     /// Joins slots into a wider one.
     Widen,
-    /// Splits a wide file into narrower ones, where many other rows are.
+    /// Splits a wide file into narrower ones, for example when many late rows overlap it.
     Split,
     /// Rewrites one file without its deleted points.
     Purge,
 }
 
 impl CompactionKind {
-    /// The name in metrics, in the order of declaration.
+    /// The metric label. [`COMPACTION_KINDS`] lists the labels in the order of the variants.
     pub fn name(self) -> &'static str {
         COMPACTION_KINDS[self as usize]
     }
@@ -141,13 +140,12 @@ pub(crate) struct CompactionJob {
     pub layout: OutputLayout,
 }
 
-/// Consecutive spans of time, each for one file. The first file also takes all earlier rows, and the last one all later
-/// rows.
+/// Consecutive time spans, one per output file. The first file also gets all earlier rows, the last all later ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OutputLayout {
     /// Nanoseconds since 1970.
     pub start: i64,
-    /// Nanoseconds of each span.
+    /// The length of each span in nanoseconds.
     pub length: i64,
     pub file_count: u64,
 }
@@ -239,7 +237,7 @@ struct Picker<'a> {
     limits: &'a CompactionLimits,
 }
 
-/// A slot with its files in the order of versions. A corrupt file forms a group of its own, which separates the files
+/// A slot with its files sorted by version. A corrupt file forms a group of its own, which separates the files
 /// before and after it.
 struct SlotFiles {
     slot: Slot,
@@ -270,7 +268,7 @@ impl SlotFiles {
         total_rows(&self.files)
     }
 
-    /// The files in the order of time, grouped by overlap.
+    /// The files in time order, grouped by overlap.
     fn overlap_groups(&self) -> Vec<Vec<FileInfo>> {
         let mut by_time = self.files.clone();
         by_time.sort_unstable_by_key(|file| (file.time(), file.id));
@@ -335,7 +333,7 @@ impl Picker<'_> {
         file.bytes > 2 * self.target_bytes() && self.can_split(file.time())
     }
 
-    /// Returns true if a range of time is longer than a hundred-thousandth of a partition, about a second of a day.
+    /// Returns true if a time range is longer than a hundred-thousandth of a partition, about a second of a day.
     fn can_split(&self, (from, to): (i64, i64)) -> bool {
         let min_length = i128::from(self.limits.partition_ns / 100_000);
         i128::from(to) - i128::from(from) > min_length
@@ -352,9 +350,8 @@ impl Picker<'_> {
             && !group.files.iter().any(|file| self.is_too_large(file))
     }
 
-    /// A file that comes between the inputs, so that compacting them would make older rows win over its own: one with
-    /// rows of their times and versions, or one that was written together with an input. `None` if rows keep their
-    /// versions.
+    /// Finds a file whose rows would wrongly lose to older ones if only `inputs` were compacted: it overlaps them in
+    /// both time and version, or was written together with one of them. `None` if rows keep their versions.
     fn find_interleaved(&self, inputs: &[FileInfo]) -> Option<&FileInfo> {
         let low = inputs.iter().map(|file| file.min_version).min()?;
         if self.keep_versions || low.is_migrated() || inputs.len() < 2 {
@@ -373,8 +370,8 @@ impl Picker<'_> {
         self.files.iter().find(is_interleaved)
     }
 
-    /// Compacts files, or only the oldest ones if there are too many to be open at once, but at least as many as it
-    /// takes for some to overlap.
+    /// Builds a job for `files`. If too many would be open at once, takes only the oldest, but always enough of them to
+    /// include an overlapping pair.
     fn build_job(
         &self,
         kind: CompactionKind,
@@ -433,7 +430,7 @@ impl Picker<'_> {
         })
     }
 
-    /// Splits a file that fits into no slot, for instance from times with longer partitions, at the end of its first
+    /// Splits a file that fits into no slot, e.g. one written when partitions were longer, at the end of its first
     /// slot.
     fn pick_straddling(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
         let partition_ns = self.limits.partition_ns;
@@ -503,7 +500,7 @@ impl Picker<'_> {
         }
         None
     }
-    /// Compacts files of idle slots if they overlap, are more than necessary, or are too large.
+    /// Compacts the files of idle slots if they overlap, are too many, or are too large.
     fn pick_final(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
         let is_due = |group: &&SlotFiles| self.is_idle(group) && !self.is_fully_compacted(group);
         let mut waiting: Vec<&SlotFiles> = slots.iter().filter(is_due).collect();
@@ -519,9 +516,9 @@ impl Picker<'_> {
         })
     }
 
-    /// Compacts files that overlap, directly or through others. If they are too large to be compacted at once, splits
-    /// the files that reach over several eighths of their common time, which leaves smaller groups of overlapping
-    /// files. In a day of steady writes, where each file shares a few seconds with the next, only few are split.
+    /// Compacts files that overlap, directly or transitively. If they are too large for one job, divides their time
+    /// span into eighths and splits the files that cross a boundary, which leaves smaller overlap groups. With steady
+    /// writes, where each file overlaps the next by a few seconds, few files need splitting.
     fn pick_overlapping(&self, slot: Slot, files: &[FileInfo]) -> Option<CompactionJob> {
         let span = time_span(files);
         if total_bytes(files) > MAX_OUTPUT_FILES * self.target_bytes() && self.can_split(span) {
@@ -566,7 +563,7 @@ impl Picker<'_> {
     }
 
     /// Compacts the files of a wide slot with overlapping files of narrower slots, as soon as these have many rows or
-    /// have waited for long. This includes every file that comes between them, without which they could never be
+    /// have waited long enough. This includes every file that comes between them, without which they could never be
     /// compacted. If most of the rows are in narrower slots, the wide files are split instead.
     fn pick_late_rows(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
         let wide = slots.iter().filter(|group| group.slot.level > 0);

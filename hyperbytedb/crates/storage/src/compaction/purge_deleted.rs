@@ -1,4 +1,4 @@
-//! Removes deleted points from files, so that reads need not skip them any more and their tombstones can be forgotten.
+//! Removes deleted points from files, so that reads need not skip them and their tombstones can be removed.
 
 use std::sync::Arc;
 
@@ -11,12 +11,12 @@ use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
-/// Milliseconds after the last delete until files are checked: deletes come in groups.
+/// The delay after the last delete before files are checked, in milliseconds. Deletes tend to come in bursts.
 const PURGE_DELAY_MS: u64 = 600_000;
-/// The maximum of that time after the first delete, even if later deletes have replaced it. Milliseconds.
+/// The maximum delay after the first delete, even if later deletes have replaced it, in milliseconds.
 const MAX_PURGE_DELAY_MS: u64 = 3_600_000;
 
-/// The work that the deletes of a table leave for one file.
+/// The next step in purging deleted points from a file.
 pub(crate) enum PurgeAction {
     /// No delete up to this number hides anything in the file.
     MarkClean(Arc<FileHandle>, u64),
@@ -130,7 +130,7 @@ pub(crate) fn mark_clean(
         std::iter::empty(),
         std::iter::once(&entry),
     );
-    // The tombstones are forgotten only by a later transaction, so this record is durable first. If a crash loses both,
+    // The tombstones are removed only by a later transaction, so this record is durable first. If a crash loses both,
     // the file is checked again.
     state.catalog.prepare(changes)?;
     file.raise_clean_seq(seq);

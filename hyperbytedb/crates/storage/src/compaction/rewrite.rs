@@ -60,7 +60,7 @@ struct CompactionInputs {
     columns: Vec<ColumnDef>,
     retyped: MultiTypeFields,
     tombstones: Vec<Arc<DatabaseTombstone>>,
-    /// The number of the table's last delete.
+    /// The sequence number of the table's newest tombstone.
     clean_seq: u64,
     /// Nanoseconds since 1970: earlier rows are left out.
     retained_since: i64,
@@ -117,7 +117,7 @@ impl Drop for PendingFiles<'_> {
     }
 }
 
-/// Finds out which of the inputs an error is about, if any.
+/// Turns an error about an input file into [`CompactionError::CorruptInput`].
 fn attribute_error(
     state: &EngineState,
     inputs: &CompactionInputs,
@@ -148,7 +148,7 @@ fn retained_since(state: &EngineState, table: &Table) -> i64 {
     retained_since.unwrap_or(i64::MIN)
 }
 
-/// The files with the data of their table that a compaction needs; `None` if one of the files is gone.
+/// Snapshots the input files with the table's columns and tombstones; `None` if one of the files is gone.
 fn snapshot_inputs(table: &Table, ids: &[u64], retained_since: i64) -> Option<CompactionInputs> {
     let inner = table.read();
     let find = |id: &u64| inner.files.iter().find(|file| file.id == *id).cloned();

@@ -1,4 +1,4 @@
-//! The speed of a compaction.
+//! Throttles compactions.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,8 +11,7 @@ use crate::state::EngineState;
 /// The time that a compaction waits before it checks again whether it may continue.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Lets other work go first: flushes, which free memory while compactions do not. Also enforces the limit of bytes per
-/// second.
+/// Pauses a compaction for flushes, which free memory while compactions do not. Also enforces the bandwidth limit.
 pub(crate) struct Throttle<'a> {
     state: &'a EngineState,
     /// The approximate bytes read and written per row.

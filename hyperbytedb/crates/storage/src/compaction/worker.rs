@@ -14,14 +14,14 @@ use crate::state::EngineState;
 use crate::table::Table;
 use crate::worker::run_isolated;
 
-/// The number of excess files in a table from which on its compactions get a full share of the processors.
+/// Above this number of excess files, a table's compactions run at normal CPU priority.
 const URGENT_EXCESS_FILES: u64 = 64;
 /// The approximate memory that a series of an open file takes, in bytes: the list of series is read in steps.
 const SERIES_BYTES: usize = 32;
 /// The number of compactions of one table before the next table has its turn.
 const MAX_JOBS_PER_TURN: usize = 32;
 
-/// Compacts files until told to stop.
+/// Compacts files until the engine stops.
 pub(crate) fn compaction_loop(state: &EngineState) {
     let signal = &state.compaction.signal;
     while !signal.is_stopped() {
@@ -92,8 +92,8 @@ fn handle_error(state: &EngineState, table: &Table, failure: &CompactionError) -
         CompactionError::OutcomeUnknown(error) => {
             tracing::error!(%error, measurement,
                 "outcome of a compaction is unknown; no compactions until the next restart");
-            // The catalog may contain the new files, which memory does not know: compacting the same inputs again would
-            // leave both results.
+            // The catalog may contain the new files, unlike the in-memory state. Compacting the same inputs again would
+            // leave both sets of output files.
             compaction.halt();
             false
         }
@@ -178,8 +178,8 @@ fn compact_once(
     result.map(|_| true)
 }
 
-/// Runs a compaction in a thread of its own, so that a panic affects nothing else. The thread gets a smaller share of
-/// the processors unless very many files are waiting.
+/// Runs a compaction on a dedicated thread, so that a panic affects nothing else. The thread runs at low priority
+/// unless very many files are waiting.
 fn run_in_thread(
     state: &EngineState,
     table: &Arc<Table>,
@@ -210,7 +210,7 @@ fn run_in_thread(
     }
 }
 
-/// Fails when the disk has no room for the new files.
+/// Fails when the disk has too little space for the new files.
 fn check_disk_space(
     state: &EngineState,
     table: &Table,

@@ -1,9 +1,9 @@
-//! One entry point for all schema changes as values, and the changes that a cluster has ordered.
+//! Applies schema changes, directly or as entries of the Raft log.
 //!
-//! Every schema change is a `Change` value and goes through `perform`, on a single node as in a cluster. A change that
-//! Raft has ordered is applied exactly once, because the transaction that makes it also records its Raft index.
+//! Every change is a `SchemaChange` and goes through [`perform`], on a single node as in a cluster. A change from the
+//! Raft log is applied exactly once, because the transaction that makes it also records its Raft index.
 //!
-//! Those who wait for an index (`AppliedState::watch`) are notified only after the change is in the in-memory schema.
+//! Tasks that wait for an index (`AppliedState::watch`) are notified only after the change is in the in-memory schema.
 //! If they were notified earlier, a replicated entry could find its database missing and be discarded for good.
 
 use crate::catalog::CatalogTransaction;
@@ -20,7 +20,7 @@ use crate::ddl::{
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
-/// Carries out a change, and records it in the record of an open migration.
+/// Applies a change, and records it in the open migration, if any.
 pub(crate) fn perform(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -145,7 +145,7 @@ pub struct RaftEntry {
     pub index: u64,
     pub term: u64,
     pub leader: u64,
-    /// The id of the request that asked for the change.
+    /// The id of the request that proposed the change.
     pub request_id: String,
     /// The lowest version that the change may get.
     pub version: Version,
@@ -166,9 +166,9 @@ pub enum RaftEntryContent {
         id: String,
         replaces: Option<String>,
     },
-    /// Tombstones older than this version are to be forgotten.
+    /// Purges tombstones older than this version.
     Purge(Version),
-    /// Information on the members, in the encoding of the consensus layer.
+    /// Metadata of the members, in the encoding of the consensus layer.
     Members(String),
     Change(SchemaChange),
 }

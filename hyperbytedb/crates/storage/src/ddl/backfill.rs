@@ -1,4 +1,4 @@
-//! The backfills of continuous queries. The engine stores how far they are; a higher layer computes them.
+//! The backfills of continuous queries. The engine stores their progress; a higher layer computes them.
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::change::BackfillStep;
@@ -65,7 +65,7 @@ pub(crate) fn change_backfill(
     Ok(())
 }
 
-/// Puts a backfill in the place of the one of the same query. The list stays in the order of their starts.
+/// Replaces the backfill of the same query. The list stays sorted by start.
 fn replace(backfills: &mut Vec<Backfill>, changed: Backfill) {
     match backfills
         .iter_mut()

@@ -6,7 +6,7 @@ use crate::ddl::{ChangeContext, save, save_with};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
-/// Creates a continuous query. Creating the same one again is no error.
+/// Creates a continuous query. Creating the same one again is not an error.
 pub(crate) fn create_continuous_query(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -32,7 +32,7 @@ pub(crate) fn create_continuous_query(
     }
 }
 
-/// Drops a continuous query. It is no error if the query does not exist.
+/// Drops a continuous query. It is not an error if the query does not exist.
 pub(crate) fn drop_continuous_query(
     state: &EngineState,
     context: &ChangeContext<'_>,

@@ -56,7 +56,7 @@ pub(crate) fn create_database(
     save(state, context, database)
 }
 
-/// Drops a database with all its points. It is no error if the database does not exist. For the old name of a
+/// Drops a database with all its points. It is not an error if the database does not exist. For the old name of a
 /// database, this only ends the forwarding.
 pub(crate) fn drop_database(
     state: &EngineState,
@@ -94,7 +94,7 @@ pub(crate) fn drop_database(
     Ok(())
 }
 
-/// All users without their privileges on a database. The flag tells whether the user had any.
+/// All users without their privileges on a database. The flag is true if the user had any.
 fn users_without_privileges(state: &EngineState, database: &str) -> Vec<(User, bool)> {
     let users = state.schema.read().users.clone();
     let revoke = |mut user: User| {

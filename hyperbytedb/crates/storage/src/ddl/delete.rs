@@ -1,7 +1,7 @@
 //! DELETE and DROP SERIES, and the tombstones that other statements use, too.
 //!
-//! A delete adds a tombstone to the database, which hides the points at once. Afterwards, series without any point
-//! leave the index.
+//! A delete adds a tombstone to the database, which hides the points immediately. Afterwards, series that have no
+//! points left are removed from the index.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, MatchedSeries};
 
 /// After a delete, reads must merge the points in memory until they are flushed. This is the minimum interval at which
-/// deletes ask for a flush.
+/// deletes request a flush.
 const MIN_FLUSH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A request to delete points.
@@ -42,14 +42,14 @@ pub(crate) struct DeleteRequest<'a> {
     pub version: Option<Version>,
 }
 
-/// Deletes points. Series without any point left leave the index.
+/// Deletes points. Series that have no points left are removed from the index.
 pub(crate) fn delete(
     state: &EngineState,
     context: &ChangeContext<'_>,
     delete: &DeleteRequest<'_>,
 ) -> Result<()> {
     let mut tombstone = draft_tombstone(delete)?;
-    // This runs before writes have to wait, since finding the series takes longer the more there are.
+    // Match the series before taking the lock that blocks writes, since this is slow for large tables.
     let (_, tables) = bind_tombstone(state, delete.database, &mut tombstone)?;
     let mut matches: Vec<(Arc<Table>, MatchedSeries)> = tables
         .into_iter()
@@ -106,7 +106,7 @@ pub(crate) fn delete(
         if let Some(record) = record {
             schema.set_database(record);
         }
-        // They are removed last, so that a reader in between sees at least one of them.
+        // Remove the covered tombstones last, so that a concurrent reader always sees the old or the new one.
         schema.forget_tombstones(database, &covered);
         let tables = watch_tables(&tombstone, tables);
         (tombstone, tables)
@@ -117,7 +117,7 @@ pub(crate) fn delete(
         .schedule_cleanup(tombstone, tables, state.config.delete_timeout)
 }
 
-/// Ties a tombstone to the current names of a database. Returns the database, and the tables that it applies to.
+/// Binds a tombstone to the current names of a database. Returns the database, and the tables that it applies to.
 pub(crate) fn bind_tombstone(
     state: &EngineState,
     database: &str,
@@ -149,7 +149,7 @@ pub(crate) fn draft_tombstone(delete: &DeleteRequest<'_>) -> Result<DatabaseTomb
     })
 }
 
-/// Gives a tombstone its version, its number and a position in the WAL.
+/// Gives a tombstone its version, its sequence number and a position in the WAL.
 pub(crate) fn stamp_tombstone(
     state: &EngineState,
     tombstone: &mut DatabaseTombstone,
@@ -166,7 +166,7 @@ pub(crate) fn stamp_tombstone(
     record.wal_position = wal_position;
 }
 
-/// Adds a tombstone to the changes of the catalog and removes the ones that it covers; returns their numbers. A
+/// Adds a tombstone to a catalog transaction and removes the ones that it covers; returns their numbers. A
 /// measurement that is dropped again and again therefore has a single tombstone.
 pub(crate) fn add_tombstone(
     state: &EngineState,
@@ -190,12 +190,12 @@ fn request_flush(state: &EngineState) {
     }
 }
 
-/// Starts to watch writes to tables after a delete. Call it under the lock of the positions.
+/// Starts to watch writes to tables after a delete. Call it under the `positions` lock.
 pub(crate) fn watch_tables(
     tombstone: &DatabaseTombstone,
     tables: Vec<Arc<Table>>,
 ) -> Vec<WatchedTable> {
-    // An older row that arrives now may lie outside of the deleted times, or have other fields.
+    // An older row that arrives now may be outside the deleted time range, or have other fields.
     let after = if tombstone.tombstone.hides_all_older() {
         tombstone.tombstone.version
     } else {

@@ -1,5 +1,5 @@
-//! ALTER FIELD, which declares a type, and DROP FIELD: a delete of all values of some fields, after which their types
-//! are free.
+//! ALTER FIELD, which declares a field's type, and DROP FIELD, which deletes all values of some fields so that they can
+//! be written with a new type.
 
 use std::sync::Arc;
 
@@ -54,8 +54,8 @@ pub(crate) fn drop_fields(
     delete(state, context, &request)
 }
 
-/// Frees the types of dropped fields that seemed to have later values, since writes of other nodes with later versions
-/// are in the same files.
+/// Frees the types of dropped fields whose files are newer than the drop. Such a file may only contain other nodes'
+/// newer writes to other fields, so its values have to be checked.
 pub(crate) fn free_fields(
     state: &EngineState,
     table: &Table,
@@ -113,7 +113,7 @@ fn has_later_values(
     Ok(walk.next_batch()?.is_some())
 }
 
-/// As [`free_fields`], for all dropped fields of a table at a start.
+/// Runs [`free_fields`] for all dropped fields of a table at startup.
 pub(crate) fn free_all_fields(state: &EngineState, table: &Table) -> Result<()> {
     let is_replaced = table
         .read()
@@ -136,7 +136,7 @@ pub(crate) fn free_all_fields(state: &EngineState, table: &Table) -> Result<()> 
         .try_for_each(|tombstone| free_fields(state, table, tombstone))
 }
 
-/// How often the search for emptied columns is repeated when a flush or compaction gets in between.
+/// The maximum number of searches for emptied columns, if flushes or compactions keep changing the sources.
 const MAX_SEARCH_ATTEMPTS: usize = 5;
 
 /// Drops the columns that a migration has left without a value. InfluxDB frees the fields of a dropped measurement,
@@ -169,7 +169,7 @@ struct ColumnSources {
 }
 
 impl ColumnSources {
-    /// `None` if the column is dropped already, or is in a source that no delete concerns.
+    /// `None` if the column is dropped already, or is in a source that no tombstone applies to.
     fn if_all_have_deletes(table: &Table, column: ColumnId) -> Option<Self> {
         let inner = table.read();
         let physical = &inner.columns[column as usize].physical;

@@ -15,7 +15,7 @@ use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::watch::WriteWatch;
 
-/// The number of series that are removed under one hold of the lock of the positions. Writes wait meanwhile.
+/// The number of series removed per acquisition of the `positions` lock, which blocks writes.
 const SERIES_BATCH_SIZE: usize = 1_000;
 
 /// Removes the series without a visible point from the index, unless they were written since the watch began.
@@ -49,7 +49,7 @@ pub(crate) fn remove_unwritten_series(
     remove_table_if_empty(state, &table.stored_name)
 }
 
-/// Removes series from the index whose points are all deleted, but which a crash left there.
+/// Removes fully deleted series that a crash left in the index.
 pub(crate) fn remove_deleted_series(state: &EngineState, table: &Arc<Table>) -> Result<()> {
     let matched = {
         let inner = table.read();
@@ -124,13 +124,13 @@ fn find_empty_series(
     Ok(candidates - present)
 }
 
-/// Forgets the columns of a measurement that has no series left in a policy, as InfluxDB does. No tombstone is needed,
+/// Removes the columns of a measurement that has no series left in a policy, as InfluxDB does. No tombstone is needed,
 /// since everything hidden was already deleted.
 fn remove_table_if_empty(state: &EngineState, name: &TableName) -> Result<()> {
     remove_table_if(state, name, |table| table.read().series.is_empty()).map(|_was_empty| ())
 }
 
-/// Forgets a measurement with all its series, unless one was written since the watch began; returns false then.
+/// Removes a measurement with all its series. Returns false and keeps it if any was written since the watch began.
 pub(crate) fn remove_table_if_unwritten(
     state: &EngineState,
     table: &Arc<Table>,

@@ -62,13 +62,13 @@ pub(crate) fn apply_step(
                 *is_finished,
             );
         }),
-        // `perform` has unwrapped the change, so this one was inside another.
+        // `perform` has unwrapped the change, so this is an invalid nested `Apply`.
         MigrationStep::Apply { .. } => Err(MigrationError::SchemaChanged.into()),
     }
 }
 
 /// Records a client's change that has changed nothing here, such as the drop of a database that was not copied yet. It
-/// still applies on top of the other server's schema.
+/// still applies on top of the source server's schema.
 pub(crate) fn record_change_without_effect(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -145,7 +145,7 @@ fn open(
     if reset_users {
         previous.users.clear();
     }
-    // Only a clock that was never set is below it.
+    // Only a clock that was never set issues lower versions than this.
     state.clock.observe(Version::ABOVE_MIGRATED);
     let migration = Migration {
         number: previous.number + 1,
@@ -168,7 +168,7 @@ fn open(
     Ok(())
 }
 
-/// A copy of a tombstone that spares a migration's data; `None` if it already does, or is newer than the migration.
+/// A copy of a tombstone that exempts a migration's data; `None` if it already does so, or is newer than the migration.
 pub(crate) fn sparing_migrated_data(
     tombstone: &Tombstone,
     migration: &Migration,
@@ -180,9 +180,9 @@ pub(crate) fn sparing_migrated_data(
     })
 }
 
-/// Limits the existing tombstones to the existing data. Whether an earlier delete still has a tombstone depends on
-/// compactions, so it must not decide what is migrated. Returns the new ones, each with its database and the number of
-/// its predecessor.
+/// Restricts existing tombstones to existing data. Whether an earlier delete still has a tombstone depends on
+/// compaction, so it must not affect what is migrated. Returns the new tombstones, each with its database and the
+/// sequence number of the one it replaces.
 fn renew_tombstones(
     state: &EngineState,
     migration: &Migration,
@@ -225,7 +225,7 @@ fn close(migration: &mut Migration, version: Version, is_finished: bool) {
     migration
         .finished_databases
         .extend(linked.map(|(name, _)| name.clone()));
-    // Clients may drop these users unrecorded from now on, so no later migration creates them.
+    // From now on, dropping these users is not recorded, so later migrations must never create them.
     for user in migration.users.values_mut() {
         *user = MigratedUser {
             ownership: Ownership::Client,
@@ -234,8 +234,8 @@ fn close(migration: &mut Migration, version: Version, is_finished: bool) {
     }
 }
 
-/// Hides what the migration had copied into a range of time before a run. The run has written its own points by now,
-/// so readers never see the range empty.
+/// Hides the points that earlier runs copied into a time range. The current run has written its own points by now, so
+/// readers never see the range empty.
 fn replace_range(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -276,7 +276,7 @@ fn replace_range(
         schema.forget_tombstones(record.stored_name(), &covered);
         tables.retain(|table| has_older_rows(table, time, run));
         if !tables.is_empty() {
-            // The types of replaced values count until those have left memory and files.
+            // Replaced values still determine field types until they are gone from memory and files.
             state.request_flush();
         }
         let tables = watch_tables(&tombstone, tables);
@@ -287,7 +287,7 @@ fn replace_range(
         .schedule_cleanup(tombstone, tables, state.config.delete_timeout)
 }
 
-/// Extends a range of time by the run's tombstones next to it, so that thousands of shards leave one tombstone.
+/// Extends a time range over the run's adjacent tombstones, so that thousands of shards leave one tombstone.
 fn join_neighbours(
     tombstones: &[Arc<DatabaseTombstone>],
     policy: &str,
@@ -308,7 +308,7 @@ fn join_neighbours(
     })
 }
 
-/// Returns true if a table may have rows below a version in a range of time. Only then can it lose series.
+/// Returns true if a table may have rows below a version in a time range. Only then can it lose series.
 fn has_older_rows(table: &Table, time: (i64, i64), version: Version) -> bool {
     let inner = table.read();
     let mut sources = inner.source_bounds();

@@ -7,7 +7,7 @@ use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
-/// Creates a retention policy. Creating the same one again is no error.
+/// Creates a retention policy. Creating the same one again is not an error.
 pub(crate) fn create_policy(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -58,7 +58,7 @@ pub(crate) fn alter_policy(
     Ok(())
 }
 
-/// Drops a retention policy with its points. It is no error if the policy does not exist.
+/// Drops a retention policy with its points. It is not an error if the policy does not exist.
 pub(crate) fn drop_policy(
     state: &EngineState,
     context: &ChangeContext<'_>,

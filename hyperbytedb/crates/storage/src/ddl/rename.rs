@@ -1,4 +1,4 @@
-//! ALTER DATABASE and ALTER MEASUREMENT … RENAME TO. Both change records alone, however many points there are.
+//! ALTER DATABASE and ALTER MEASUREMENT … RENAME TO. Both change only catalog records, never data files.
 
 use std::collections::HashMap;
 
@@ -149,8 +149,8 @@ fn forward_until(name: &NameChange, now_ns: i64) -> Option<i64> {
     (name.forward_ns > 0).then(|| now_ns.saturating_add(name.forward_ns))
 }
 
-/// The records that a rename changes: those that `edit` is meant for, and those with a continuous query that gets a new
-/// text.
+/// The database records that a rename changes: those selected by `is_affected`, with `edit` applied, and those with a
+/// rewritten continuous query.
 fn edited_databases(
     schema: &Schema,
     name: &NameChange,

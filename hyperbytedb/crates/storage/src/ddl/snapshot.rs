@@ -45,7 +45,7 @@ pub(crate) fn export(state: &EngineState) -> SchemaSnapshot {
 }
 
 /// Replaces this node's schema by `snapshot` in one transaction. Points stay if their database and policy are the same
-/// in both schemas. Everything that is missing in the snapshot or was created anew is removed.
+/// in both schemas. Everything that is missing in the snapshot or was recreated is removed.
 pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<()> {
     let pending_deletes = {
         let positions = state.positions.lock();
@@ -70,7 +70,7 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
 
 /// The parts of this node's schema that are removed, and the new tombstones.
 struct InstallPlan {
-    /// The stored names of databases that are missing in the snapshot, or that were created anew.
+    /// The stored names of databases that are missing in the snapshot, or that were recreated.
     databases: BTreeSet<String>,
     /// Tables of databases and policies that are removed.
     tables: Vec<Arc<Table>>,
@@ -102,7 +102,7 @@ impl InstallPlan {
             );
             databases.contains(&table.stored_name.database) || !retained.contains(&policy)
         });
-        // The other node forgot these tombstones when it had no more points that they hide. This node may still have
+        // The other node purged these tombstones when it had no more points that they hide. This node may still have
         // some; the next flush finds out.
         let is_purged = |version| version < snapshot.applied.purged_below;
         let snapshot_tombstones = snapshot.tombstones.iter();

@@ -20,7 +20,7 @@ pub struct SpanDigests {
 /// Digests of files that have not changed.
 pub struct DigestCache {
     digests: Mutex<LruCache<u64, SpanDigests>>,
-    /// Files whose checkdigests were right when their digests were computed.
+    /// Files whose checksums were valid when their digests were computed.
     verified: Mutex<LruCache<u64, ()>>,
 }
 

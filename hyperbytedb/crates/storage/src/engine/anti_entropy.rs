@@ -33,11 +33,11 @@ const EXPIRY_MARGIN_HOURS: i64 = 2;
 /// A measurement for comparison with other nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AntiEntropyTable {
-    /// The stored name, by which nodes ask each other for digests and rows.
+    /// The stored name, which nodes use to request digests and rows.
     pub name: TableName,
     /// The first hour that is compared; all earlier ones are about to expire.
     pub from_hour: i64,
-    /// Hours with points that are in no file yet; `None` if there are very many.
+    /// Hours with unflushed points; `None` if there are very many.
     pub busy_hours: Option<Vec<i64>>,
 }
 
@@ -81,8 +81,8 @@ impl Engine {
         self.with_table_snapshot(name, |snapshot| series_digests(snapshot, hours))
     }
 
-    /// Passes rows of some hours (both ends included) to `visit` until it returns false, in the form for
-    /// [`Engine::write_repair_rows`] of another node. Selects the series with the given hashes, or all if there are none.
+    /// Passes the rows of an inclusive range of hours to `visit` until it returns false, encoded for another node's
+    /// [`Engine::write_repair_rows`]. Selects the series with the given hashes, or all if there are none.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
@@ -98,7 +98,7 @@ impl Engine {
         })
     }
 
-    /// Passes the points of a measurement in files within a range of time (nanoseconds, both ends included) to
+    /// Passes the points of a measurement in files within a time range (nanoseconds, both ends included) to
     /// `visit` until it returns false, sorted by tags, then by time. Expired points are left out.
     ///
     /// # Errors
@@ -150,9 +150,9 @@ impl Engine {
         }
     }
 
-    /// Stores rows of another node that this node may lack, with the versions that they have there. They are durable
-    /// whatever `sync` says. Rows that were deleted or dropped meanwhile are left out. Returns the number of stored
-    /// rows, including rows that existed before.
+    /// Stores rows from another node, keeping their versions. The write is fsynced regardless of the sync policy. Rows
+    /// that were deleted or dropped meanwhile are skipped. Returns the number of stored rows, including rows that
+    /// existed before.
     ///
     /// # Errors
     /// When an entry is corrupt, memory or a disk is full, or the WAL cannot be written. Nothing is stored then.
@@ -184,7 +184,7 @@ impl Engine {
         (positions.visible, self.state.clock.next())
     }
 
-    /// Closes the gaps of a WAL after the missing points have arrived in another way. A crash before the next flush
+    /// Closes the gaps of a WAL after the missing points have arrived by other means. A crash before the next flush
     /// opens them again.
     pub fn close_gaps(&self, position: WalPosition) {
         let _positions = self.state.positions.lock();
@@ -195,7 +195,7 @@ impl Engine {
             .close_gaps(position);
     }
 
-    /// Returns true if this node started empty in a cluster that had data, and is not complete yet. A node that only
+    /// Returns true if this node started empty in a cluster that had data, and is still syncing. A node that only
     /// lacks parts of some WALs still has its earlier data.
     #[must_use]
     pub fn is_syncing(&self) -> bool {
@@ -223,7 +223,7 @@ impl Engine {
     /// to an earlier state, when other nodes have entries of this WAL that it lacks.
     ///
     /// # Errors
-    /// When the catalog or the WAL cannot be written; call it again then.
+    /// When the catalog or the WAL cannot be written; the call must then be retried.
     pub fn reset_identity(&self) -> Result<()> {
         let _positions = self.state.positions.lock();
         // This comes first: once the ids are new, nothing else shows that data is missing.

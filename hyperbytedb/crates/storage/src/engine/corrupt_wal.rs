@@ -1,4 +1,4 @@
-//! Starting with a corrupt WAL: the readable entries are replayed, and the missing ones are reported.
+//! Startup with a corrupt WAL: the readable entries are replayed, and the missing ones are reported.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
@@ -10,7 +10,7 @@ use crate::config::SyncPolicy;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
-/// Missing entries between others.
+/// The entries that are missing in the middle of the WAL.
 #[derive(Debug, Default)]
 pub(super) struct MissingEntries {
     count: u64,
@@ -76,13 +76,13 @@ pub(super) fn report(state: &EngineState, missing: &MissingEntries) -> Result<()
     Ok(())
 }
 
-/// Returns true if no other node can supply the lost entries. Where a power loss may take entries anyway, their loss is
-/// not reported.
+/// Returns true if an operator must acknowledge the loss: no peer can supply the entries, and the sync policy promised
+/// durability.
 fn needs_operator(state: &EngineState) -> bool {
     state.replication.source.is_none() && state.config.sync == SyncPolicy::Always
 }
 
-/// The copy of a corrupt WAL whose lost entries no node can supply, until somebody removes it.
+/// The copy of a corrupt WAL whose lost entries no node can supply, kept until an operator removes it.
 pub(super) fn retained_copy(state: &EngineState) -> Option<PathBuf> {
     let copies = needs_operator(state).then(|| corrupt_copies(state));
     copies?.into_iter().next()

@@ -33,8 +33,8 @@ pub struct DayFingerprint {
 }
 
 impl Engine {
-    /// The files of a measurement that have points in a range of time (nanoseconds, both ends included), sorted by
-    /// their first point, and the time up to which they give exact answers. Triggers no flush or compaction.
+    /// The files of a measurement that have points in a time range (nanoseconds, both ends included), sorted by
+    /// their first point, and the time up to which they give exact results. Triggers no flush or compaction.
     ///
     /// # Errors
     /// When there is no such database or policy.
@@ -73,7 +73,7 @@ impl Engine {
         })
     }
 
-    /// The days within a range of time (nanoseconds, both ends included) on which files may have points of a
+    /// The days within a time range (nanoseconds, both ends included) on which files may have points of a
     /// measurement, in order. Days that have expired completely are left out.
     #[must_use]
     pub fn day_fingerprints(&self, name: &TableName, time: (i64, i64)) -> Vec<DayFingerprint> {
@@ -131,7 +131,7 @@ impl Engine {
     }
 }
 
-/// The first time from which on the files, sorted by their first points, are not exact: other points are in memory, two
+/// The earliest time at which the files, sorted by their first points, are not exact: other points are in memory, two
 /// files may contain the same point, or a file still contains a deleted one.
 fn first_inexact_time(inner: &TableInner, files: &[&Arc<FileHandle>]) -> Option<i64> {
     let runs = inner.memtable.runs().iter().chain(&inner.frozen);

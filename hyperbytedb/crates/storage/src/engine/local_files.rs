@@ -1,4 +1,4 @@
-//! Decides which files stay on this disk if a bucket has them, too.
+//! Evicts local copies of files that are mirrored in S3.
 
 use std::sync::Arc;
 

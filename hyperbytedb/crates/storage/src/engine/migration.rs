@@ -24,18 +24,18 @@ impl Engine {
         migration::digests(&self.state, scope)
     }
 
-    /// Looks up each value of a batch of the other server.
+    /// Looks up each value of a batch from the source server.
     ///
     /// # Errors
-    /// As [`Engine::migration_digests`].
+    /// See [`Engine::migration_digests`].
     pub fn compare_migrated(&self, scope: &VerifyScope, batch: &Batch) -> Result<BatchComparison> {
         migration::compare(&self.state, scope, batch)
     }
 
-    /// Names some fields of a measurement that have more migrated values than comparisons have matched.
+    /// Lists some fields of a measurement that have more migrated values than were matched against the source.
     ///
     /// # Errors
-    /// As [`Engine::migration_digests`].
+    /// See [`Engine::migration_digests`].
     pub fn migrated_surplus(
         &self,
         scope: &VerifyScope,
@@ -45,15 +45,15 @@ impl Engine {
         migration::surplus(&self.state, scope, measurement, matched)
     }
 
-    /// Returns true if the migration has stored values in a scope that are later than its source.
+    /// Returns true if the migration has stored values in a scope that are newer than the scope's source snapshot.
     ///
     /// # Errors
-    /// As [`Engine::migration_digests`].
+    /// See [`Engine::migration_digests`].
     pub fn has_later_copies(&self, scope: &VerifyScope) -> Result<bool> {
         migration::has_later_copies(&self.state, scope)
     }
 
-    /// Remembers on this node that a range of a policy is verified.
+    /// Records on this node that a range of a policy is verified.
     ///
     /// # Errors
     /// When the run is not the latest one, or the catalog cannot be written.
@@ -74,7 +74,7 @@ impl Engine {
     /// is lost.
     ///
     /// # Errors
-    /// As [`Engine::migration_digests`].
+    /// See [`Engine::migration_digests`].
     pub fn verified_range(
         &self,
         names: (&str, &str),

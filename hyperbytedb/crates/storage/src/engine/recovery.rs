@@ -129,7 +129,7 @@ fn check_catalog_not_lost(state: &EngineState) -> Result<()> {
     })
 }
 
-/// Removes series from the index whose points are all deleted, but which a crash left there. If a file cannot be read,
+/// Removes fully deleted series that a crash left in the index. If a file cannot be read,
 /// the deletes of its table stay pending until the file is gone.
 fn clean_up_deletes(state: &EngineState) {
     let tables = state.tables();
@@ -190,7 +190,7 @@ impl CatalogVisitor for CatalogLoader {
     fn file(&mut self, table: TableName, file: FileEntry) -> Result<()> {
         self.max_file_version = self.max_file_version.max(file.max_version);
         self.max_file_id = self.max_file_id.max(file.id);
-        // Forgotten tombstones had numbers, too.
+        // The sequence numbers of purged tombstones must not be reused.
         self.max_tombstone_seq = self.max_tombstone_seq.max(file.clean_seq);
         let table = self.schema.get_or_create_table(&table);
         let handle = FileHandle::new(file, self.purge.clone());
@@ -215,8 +215,7 @@ impl CatalogVisitor for CatalogLoader {
 }
 
 /// Reads the ids of the catalog and the WAL, and creates missing ones. Returns false if the WAL does not belong to the
-/// catalog: the catalog was replaced or created anew then, and the WAL's information on other nodes does not apply to
-/// it.
+/// catalog. In that case the catalog was replaced or recreated, and the WAL's watermarks do not apply to it.
 fn load_or_create_identity(state: &EngineState) -> Result<bool> {
     let stored = state.catalog.identity()?;
     let stored_wal_id = state.wal.id()?;
@@ -255,14 +254,14 @@ pub(super) fn random_id() -> u64 {
     loop {
         // The keys of hash maps are the only source of randomness in the standard library.
         let id = RandomState::new().hash_one(std::process::id());
-        // 0 stands for no WAL.
+        // 0 means "no WAL".
         if id != 0 {
             return id;
         }
     }
 }
 
-/// Replays the WAL from the flushed position on.
+/// Replays the WAL after the flushed position.
 fn replay(state: &EngineState, flushed: u64, is_matching_wal: bool) -> Result<()> {
     let mut last = flushed;
     let mut last_local = 0;

@@ -16,7 +16,7 @@ use crate::write::backpressure::wait_for_capacity;
 use crate::write::group_commit::PendingEntry;
 use crate::write::validate::RejectedPoints;
 
-/// The time that entries wait for the schema change that they need.
+/// The maximum time that entries wait for a schema change that they depend on.
 const SCHEMA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Consecutive entries of another node's WAL.
@@ -27,22 +27,22 @@ pub struct ReplicateRequest {
     pub wal_id: u64,
     /// The request covers that node's local entries above this position.
     pub after: u64,
-    /// Its local entries up to this position are in the request, or were handled before.
+    /// The origin's local entries up to this position are in this request or an earlier one.
     pub through: u64,
-    /// True if the entries between the watermark and `after` are lost for good.
+    /// True if the entries between the watermark and `after` are permanently lost.
     pub gap: bool,
-    /// With their positions in that WAL, rising.
+    /// The entries with their positions in that WAL, in ascending order.
     pub entries: Vec<(u64, Bytes)>,
 }
 
-/// The result of a request.
+/// The result of a replication request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReplicateResult {
     /// Everything up to the watermark is durable and visible.
     Stored {
         watermark: u64,
         rows: usize,
-        /// The last entry that was left out because its database or policy does not exist here.
+        /// The position of the last entry that was skipped because its database or policy does not exist here.
         dropped: Option<u64>,
     },
     /// Nothing was stored: entries between the watermark and the request are missing.
@@ -56,7 +56,7 @@ pub(crate) struct OriginLocks(Mutex<HashMap<(u64, u64), OriginLock>>);
 /// The lock of one WAL.
 type OriginLock = Arc<tokio::sync::Mutex<()>>;
 
-/// The number of WALs that are remembered. Beyond it, those without waiting requests are forgotten.
+/// The maximum number of locks in the map. Beyond it, unused locks are removed.
 const MAX_ORIGINS: usize = 4096;
 
 impl OriginLocks {
@@ -70,13 +70,13 @@ impl OriginLocks {
 }
 
 impl Engine {
-    /// Stores entries of another node's WAL above the watermark of that WAL, in one append. They are durable whatever
-    /// `sync` says, and keep their versions and values. Entries for a database or policy that was dropped after they
-    /// were written are left out.
+    /// Appends the entries of another node's WAL that are above its watermark, in one commit. They are made durable
+    /// regardless of the `sync` setting, and keep their versions and values. Entries are skipped if their database or
+    /// policy was dropped after they were written.
     ///
     /// # Errors
-    /// When an entry is corrupt or was not written to that node, memory or a disk is full, a schema change that an
-    /// entry needs does not arrive within two seconds, or the WAL cannot be written. Nothing is stored then.
+    /// When an entry is corrupt or did not originate on that node, memory or a disk is full, a required schema change
+    /// does not arrive within two seconds, or the WAL cannot be written. In these cases nothing is stored.
     pub async fn replicate(&self, request: ReplicateRequest) -> Result<ReplicateResult> {
         let origin_lock = self.origins.lock_for(request.node, request.wal_id);
         let _guard = origin_lock.lock().await;
@@ -143,16 +143,14 @@ fn decode_all(request: &ReplicateRequest, watermark: u64) -> Result<Vec<(u64, By
         }
         let entry = decode_entry(bytes).map_err(corrupt)?;
         if entry.header.replicated {
-            return Err(corrupt(
-                "it was replicated to that node, not written there".to_string(),
-            ));
+            return Err(corrupt("it did not originate on that node".to_string()));
         }
         decoded.push((*position, bytes.clone(), entry));
     }
     Ok(decoded)
 }
 
-/// The entries to append, with markers for positions without an entry, and the last position that was left out.
+/// Returns the entries to append, with markers for positions without an entry, and the last skipped position.
 fn build_pending(
     state: &EngineState,
     request: &ReplicateRequest,
@@ -188,8 +186,8 @@ fn build_pending(
     for (position, bytes, entry) in entries {
         let after = std::mem::replace(&mut previous, position);
         if entry.header.stamp.version < purged_below {
-            // These entries could bring deleted points back, since the tombstones are forgotten everywhere. The other
-            // nodes have the points that remain.
+            // This entry could resurrect deleted points, since all nodes have purged the tombstones. Anti-entropy
+            // fetches any surviving points from the other nodes.
             let gap = WalGap {
                 after,
                 through: position,

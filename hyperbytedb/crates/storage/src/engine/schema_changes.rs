@@ -37,7 +37,7 @@ impl Engine {
         ddl::continuous_query::record_last_runs(&self.state, runs)
     }
 
-    /// Carries out a change.
+    /// Applies a schema change.
     ///
     /// # Errors
     /// When the change contradicts the schema, a regular expression is invalid, or the catalog cannot be written.
@@ -45,7 +45,7 @@ impl Engine {
         self.apply_change_pinned(apply_change, &[])
     }
 
-    /// Carries out a change if some names still denote the pinned databases.
+    /// Applies a schema change, provided that the pinned names still refer to the same databases.
     ///
     /// # Errors
     /// As [`Engine::apply_change`], and when a pin no longer holds.
@@ -57,8 +57,8 @@ impl Engine {
         ddl::apply::perform(&self.state, &context, change)
     }
 
-    /// Carries out a change with a version that another node gave it. [`Engine::apply`] does this with versions that
-    /// rise; tests also compare nodes that get them in another order.
+    /// Applies a schema change with a version that another node assigned. [`Engine::apply`] receives changes in version
+    /// order; tests use this method to apply them in other orders.
     ///
     /// # Errors
     /// As [`Engine::apply_change`].
@@ -74,7 +74,7 @@ impl Engine {
     /// is the same on every node.
     ///
     /// # Errors
-    /// When this node cannot apply the change now; the same entry must be tried again then.
+    /// When this node cannot apply the change now; the caller must retry the same entry.
     pub fn apply(&self, entry: &RaftEntry) -> Result<Option<ChangeRejection>> {
         ddl::apply::apply(&self.state, entry)
     }
@@ -85,8 +85,8 @@ impl Engine {
         ddl::snapshot::export(&self.state)
     }
 
-    /// Replaces this node's schema by that of another node. Points stay if their database and policy are the same in
-    /// both.
+    /// Replaces this node's schema with that of another node. Points are kept if their database and policy are the same
+    /// in both schemas.
     ///
     /// # Errors
     /// When the catalog cannot be written.
@@ -100,7 +100,7 @@ impl Engine {
         self.state.applied.record()
     }
 
-    /// Subscribes to new positions in the Raft log.
+    /// Subscribes to changes of the last applied Raft index.
     #[must_use]
     pub fn watch_applied(&self) -> watch::Receiver<u64> {
         self.state.applied.watch()

@@ -20,7 +20,7 @@ const TOTAL_LOCK_TIMEOUT: Duration = Duration::from_millis(25);
 #[derive(Debug, Clone, Default)]
 pub struct EngineStatus {
     pub unflushed_bytes: usize,
-    /// Bytes at which writers wait, and are then rejected.
+    /// The limit at which writes are stalled, and eventually rejected.
     pub unflushed_bytes_max: usize,
     pub positions: Option<Positions>,
     /// Writes that wait for the WAL.
@@ -29,7 +29,7 @@ pub struct EngineStatus {
     /// Whether a flush is running.
     pub flushing: bool,
     pub flush_failed: bool,
-    /// Whether the wall clock is so far ahead of the expected time that the engine removes no expired points from disk.
+    /// Whether the wall clock is so far ahead of the expected time that the removal of expired points is suspended.
     pub clock_suspect: bool,
     pub work: BackgroundStats,
     /// The number of running compactions.
@@ -49,7 +49,7 @@ pub struct EngineStatus {
     pub contents: Option<ContentStats>,
 }
 
-/// The contents of the engine.
+/// Counts and sizes of the stored data.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ContentStats {
     pub databases: usize,
@@ -61,13 +61,13 @@ pub struct ContentStats {
     pub files: u64,
     pub file_bytes: u64,
     pub tombstones: u64,
-    /// Files in which deletes may hide points, which compaction will remove.
+    /// Files that may contain deleted points, which compaction will remove.
     pub tombstone_files: u64,
     pub tombstone_file_bytes: u64,
 }
 
 impl Engine {
-    /// Returns true if nothing was ever created here, neither by a first start nor by other nodes.
+    /// Returns true if nothing has been created here yet, either by the first start or by other nodes.
     ///
     /// # Errors
     /// When the catalog cannot be read.
@@ -123,7 +123,7 @@ impl Engine {
         self.state.data.corrupt_files()
     }
 
-    /// The copy of a corrupt WAL whose lost entries no node can supply, until somebody removes it.
+    /// The path of the retained copy of a corrupt WAL whose lost entries no peer can supply, if that copy still exists.
     #[must_use]
     pub fn corrupt_wal_copy(&self) -> Option<std::path::PathBuf> {
         super::corrupt_wal::retained_copy(&self.state)

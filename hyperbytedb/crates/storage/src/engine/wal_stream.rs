@@ -1,4 +1,4 @@
-//! The node's own entries, for sending to other nodes.
+//! Reads the node's local WAL entries for replication to its peers.
 
 use std::sync::atomic::Ordering;
 
@@ -15,25 +15,25 @@ use crate::wal::{WalGap, WalWatermark, decode_header};
 /// WAL entries that clients wrote to this node, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LocalEntries {
-    /// Positions before the entries that are no longer in the WAL.
+    /// The range before these entries that has been truncated from the WAL.
     pub gap: Option<WalGap>,
     pub entries: Vec<(u64, Bytes)>,
     /// There are no other local entries up to this position.
     pub through: u64,
 }
 
-/// The positions of the WAL and of the nodes that follow it.
+/// The positions of the WAL, and the position that the peers have acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicationPosition {
     pub positions: Positions,
     pub acknowledged: u64,
 }
 
-/// A gap, the entries after it, and whether these are all.
+/// A gap, the entries after it, and whether the scan reached the last durable entry.
 type WalScanResult = (Option<WalGap>, Vec<(u64, Bytes)>, bool);
 
 impl Engine {
-    /// The identity of this node's data towards other nodes.
+    /// The identity by which peers know this node's data.
     #[must_use]
     pub fn identity(&self) -> CatalogIdentity {
         *self.state.identity.read()
@@ -61,7 +61,7 @@ impl Engine {
             .through(node, wal_id)
     }
 
-    /// The positions of the WAL, and the part that is acknowledged.
+    /// The positions of the WAL, and the position that the peers have acknowledged.
     #[must_use]
     pub fn replication_position(&self) -> ReplicationPosition {
         let stream = self.state.replication.source.as_ref();
@@ -71,8 +71,8 @@ impl Engine {
         }
     }
 
-    /// The durable entries above a position that clients wrote to this node, as encoded in the WAL: about `bytes_max`
-    /// bytes, but at least one entry. Reads the disk unless the position is among the newest ones.
+    /// Returns the durable local entries above a position, as encoded in the WAL: about `bytes_max` bytes, but at least
+    /// one entry. Recent entries come from memory, older ones from disk.
     ///
     /// # Errors
     /// When the WAL cannot be read.
@@ -107,7 +107,7 @@ impl Engine {
         })
     }
 
-    /// As [`Engine::local_entries`], but reads the WAL on disk; true if the entries are all there are.
+    /// As [`Engine::local_entries`], but reads the WAL on disk; the flag is true if no further entries follow.
     fn entries_on_disk(&self, after: u64, durable: u64, bytes_max: usize) -> Result<WalScanResult> {
         let (mut entries, mut bytes, mut complete) = (Vec::new(), 0, true);
         let mut gap = None;
@@ -148,14 +148,14 @@ impl Engine {
         self.state.clock.set_cluster_time(now_ns, max_skew_ms);
     }
 
-    /// A version for a change that the cluster is to order: higher than all that this node has issued or stored.
+    /// A version for a change that is proposed to Raft: higher than any that this node has issued or stored.
     #[must_use]
     pub fn next_version(&self) -> crate::clock::Version {
         self.state.clock.next()
     }
 
-    /// Records that local entries up to a position have reached all other nodes, or are kept for them elsewhere, so
-    /// that the WAL need not keep them any more. The position never goes back.
+    /// Records that local entries up to a position have reached all peers or their hint logs, so that the WAL may be
+    /// truncated up to there. The position never decreases.
     ///
     /// # Errors
     /// When the WAL cannot be truncated.

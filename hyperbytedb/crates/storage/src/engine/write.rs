@@ -27,21 +27,21 @@ pub struct WriteRequest {
     pub options: WriteOptions,
 }
 
-/// How a write deviates from that of an ordinary client.
+/// Options for writes that do not behave like an ordinary client write.
 #[derive(Debug, Clone, Default)]
 pub struct WriteOptions {
-    /// The write fails if it would reach another database than this one.
+    /// The write fails unless the name still refers to this database.
     pub pin: Option<DatabasePin>,
-    /// Applies to the names of measurements.
+    /// How writes to the old names of renamed measurements are handled.
     pub old_names: OldNamePolicy,
-    /// Stores integers as floats in fields that have floats, whatever the configuration says.
+    /// Stores integers as floats in float fields, regardless of the configuration.
     pub widens_integers: bool,
-    /// Stores the points below everything that clients write or delete here.
+    /// Gives the points a lower version than any client write or delete on this node.
     pub migrated: Option<MigratedWrite>,
 }
 
 impl Engine {
-    /// The current name of the database that takes the writes to a name.
+    /// The current name of the database that receives writes addressed to `database`.
     ///
     /// # Errors
     /// When there is no such database.
@@ -53,8 +53,8 @@ impl Engine {
     /// Stores a batch. It is visible when this returns, and durable as configured by `sync`.
     ///
     /// # Errors
-    /// When the database or policy does not exist, memory or a disk is full, or the WAL cannot be written. Nothing is
-    /// stored then.
+    /// When the database or policy does not exist, memory or a disk is full, or the WAL cannot be written. In these
+    /// cases nothing is stored.
     pub async fn write(&self, request: WriteRequest) -> Result<WriteReport> {
         wait_for_capacity(&self.state).await?;
         let WriteRequest {
@@ -88,7 +88,7 @@ impl Engine {
                 rejected,
                 stored,
             } => {
-                // The record that a shard is verified must not outlive its points.
+                // Migrated points must be durable before their shard is recorded as verified.
                 let is_synced = matches!(options.migrated, Some(MigratedWrite::Run(_)));
                 let report = self.commit(pending, rejected, is_synced).await?;
                 Ok(WriteReport { stored, ..report })
@@ -188,7 +188,7 @@ mod tests {
             pending, rejected, ..
         } = admit(&engine.state, &target, batch, origin, false)?
         else {
-            panic!("nothing is to be stored");
+            panic!("the write was not admitted");
         };
         interleaved();
         block_on(engine.commit(pending, rejected, false))?;
@@ -249,7 +249,10 @@ mod tests {
         let engine = engine(&directory);
         block_on(engine.write(request("m,host=a v=1 1\nm,host=b v=1 1"))).unwrap();
         let visible_rows = write_racing_with(&engine, || drop_series(&engine)).unwrap();
-        assert_eq!(visible_rows, 2, "of host b and the new one of host a");
+        assert_eq!(
+            visible_rows, 2,
+            "expected host b's row and the new row of host a"
+        );
         let visible_rows = write_racing_with(&engine, || {
             drop_series(&engine);
             engine.flush().unwrap();

@@ -4,10 +4,10 @@ use std::io::{self, Write};
 
 use super::ReadAt;
 
-/// The bytes that a checksum covers; the last one may cover fewer.
+/// The number of bytes that each checksum covers; the last block may be shorter.
 pub const BLOCK_BYTES: usize = 1 << 20;
 
-/// A writer that passes everything on and computes its checksums.
+/// A writer that computes checksums of the data that it forwards.
 pub struct ChecksumWriter<W> {
     inner: W,
     checksums: Vec<u32>,

@@ -1,4 +1,4 @@
-//! Files that stay on disk as long as somebody reads them.
+//! Reference-counted data files, which stay on disk as long as they have readers.
 
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,17 +18,17 @@ pub enum PurgeMessage {
     Stop,
 }
 
-/// A data file of a table, shared by tables and views. If it is marked as obsolete, the last of them to release it has
-/// it removed.
+/// A data file, shared by its table and by read views. Once it is marked as obsolete, dropping the last reference
+/// queues it for removal.
 #[derive(Debug)]
 pub struct FileHandle {
     entry: FileEntry,
     obsolete: AtomicBool,
     clean_seq: AtomicU64,
-    /// The time since which deletes that are not processed yet may hide points in the file: milliseconds since 1970, or
-    /// the highest number if there are none.
+    /// The time of the earliest unprocessed delete that may hide points in the file, in milliseconds since 1970;
+    /// `u64::MAX` if there is none.
     deleted_since: AtomicU64,
-    /// When its latest row was flushed, in milliseconds since 1970; 0 if that was before the start.
+    /// When its latest row was flushed, in milliseconds since 1970; 0 if that was before the engine started.
     flushed_ms: AtomicU64,
     purge: PurgeQueue,
 }
@@ -46,13 +46,13 @@ impl FileHandle {
         }
     }
 
-    /// Deletes up to this number hide nothing in the file.
+    /// Deletes up to this sequence number hide nothing in the file.
     #[must_use]
     pub fn clean_seq(&self) -> u64 {
         self.clean_seq.load(Ordering::Acquire)
     }
 
-    /// Records that deletes up to this number hide nothing in the file.
+    /// Records that deletes up to this sequence number hide nothing in the file.
     pub fn raise_clean_seq(&self, seq: u64) {
         self.clean_seq.fetch_max(seq, Ordering::AcqRel);
         self.deleted_since.store(u64::MAX, Ordering::Release);
@@ -80,7 +80,7 @@ impl FileHandle {
         self.flushed_ms.store(millis, Ordering::Relaxed);
     }
 
-    /// Marks the file as no longer in the catalog, so that its last owner has it removed.
+    /// Marks the file as no longer in the catalog, so that it is removed after its last handle is dropped.
     pub fn mark_obsolete(&self) {
         self.obsolete.store(true, Ordering::Release);
     }
@@ -97,8 +97,8 @@ impl Deref for FileHandle {
 impl Drop for FileHandle {
     fn drop(&mut self) {
         if self.obsolete.load(Ordering::Acquire) {
-            // Without a purger the engine has stopped. The next start removes the file, since the catalog has a record
-            // of it.
+            // Sending fails only if the engine has stopped. The next start removes the file, since the catalog lists
+            // it as garbage.
             let _stopped = self
                 .purge
                 .send(PurgeMessage::File(Box::new(self.entry.clone())));

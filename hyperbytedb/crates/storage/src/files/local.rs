@@ -24,10 +24,10 @@ pub struct LocalStore {
     directories: Mutex<()>,
 }
 
-/// The ending of the marker that stays on disk for a file that is in a bucket.
+/// The suffix of the marker file that stays on disk when a data file is evicted to the bucket.
 pub const EVICTED_SUFFIX: &str = ".away";
 
-/// The parts in the path of a directory with files: database, policy, measurement, day.
+/// The depth of the directories that contain data files: database, policy, measurement, day.
 const DAY_DIRECTORY_DEPTH: usize = 4;
 
 /// A file being written; nothing is visible before [`PendingFile::publish`].
@@ -119,7 +119,7 @@ impl LocalStore {
     /// may be as new as the file, and a power loss that removes a directory removes everything in it.
     ///
     /// # Errors
-    /// When a directory cannot be synced; it is unknown then which of the names are durable.
+    /// When a directory cannot be synced; in that case any of the names may not be durable.
     pub fn sync_directories<'a>(&self, files: impl Iterator<Item = &'a str>) -> Result<()> {
         let mut directories = BTreeSet::new();
         for file in files {
@@ -141,7 +141,7 @@ impl LocalStore {
         Ok(())
     }
 
-    /// Removes a file, and the directories that are empty afterwards. It is no error if the file is already gone.
+    /// Removes a file, and the directories that are empty afterwards. It is not an error if the file is already gone.
     ///
     /// # Errors
     /// When the file cannot be removed.
@@ -166,8 +166,8 @@ impl LocalStore {
         }
     }
 
-    /// Removes a directory below the root if it is empty, and then its empty parents. Nothing depends on it: a later
-    /// start removes the remaining ones.
+    /// Removes a directory below the root if it is empty, and then its empty parents. Failures are ignored, since the
+    /// next start cleans up.
     fn remove_empty(&self, directory: &Path) {
         let _guard = self.directories.lock();
         let ancestors = directory.ancestors();
@@ -178,7 +178,7 @@ impl LocalStore {
         }
     }
 
-    /// Removes directories of days without files, and then their empty parents, as a crash may leave them.
+    /// Removes empty day directories and their empty parents, which a crash may leave behind.
     pub fn remove_empty_directories(&self) {
         let mut directories = vec![PathBuf::new()];
         while let Some(directory) = directories.pop() {
@@ -186,14 +186,14 @@ impl LocalStore {
                 self.remove_empty(&directory);
                 continue;
             }
-            // A path that is no directory has no entries.
+            // Reading a path that is not a directory yields no entries.
             let entries = fs::read_dir(self.root.join(&directory)).into_iter();
             let names = entries.flatten().flatten().map(|entry| entry.file_name());
             directories.extend(names.map(|name| directory.join(name)));
         }
     }
 
-    /// The marker that stays on disk for a file that is in a bucket.
+    /// The path of a file's eviction marker.
     fn marker(&self, relative: &str) -> PathBuf {
         self.path(&format!("{relative}{EVICTED_SUFFIX}"))
     }
@@ -232,7 +232,7 @@ impl LocalStore {
         Ok(marked.filter(|path| !self.path(path).exists()).collect())
     }
 
-    /// All files below the root, as paths in the form of the catalog. A directory may disappear meanwhile.
+    /// All files below the root, as relative paths like those in the catalog. Tolerates directories that disappear.
     ///
     /// # Errors
     /// When a directory cannot be read.
@@ -280,8 +280,8 @@ impl PendingFile {
         &self.target
     }
 
-    /// A file without a name, for data that does not fit into memory until this file is written. It disappears when it
-    /// is closed.
+    /// Creates an anonymous file for spilling data that does not fit into memory while this file is written. It
+    /// disappears when it is closed.
     ///
     /// # Errors
     /// When the file cannot be created.
@@ -298,7 +298,7 @@ impl PendingFile {
     /// Syncs the file and gives it its final name, which is durable after [`LocalStore::sync_directories`].
     ///
     /// # Errors
-    /// When one of the steps fails; the final name does not exist then.
+    /// When one of the steps fails; in that case the file does not appear under its final name.
     pub fn publish(self, file: &File) -> Result<()> {
         let result = self
             .faults

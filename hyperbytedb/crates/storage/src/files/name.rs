@@ -9,10 +9,10 @@ use points::calendar::DAY_NS;
 use crate::catalog::record::TableName;
 
 const ESCAPED_CHARS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
-/// The longest part of a path that every file system accepts, with room for a suffix.
+/// The maximum length of a path component that every file system accepts, leaving space for a suffix.
 const MAX_COMPONENT_BYTES: usize = 200;
 
-/// The part of a path for the name of a database, policy or measurement.
+/// Encodes the name of a database, policy or measurement as a path component.
 #[must_use]
 pub fn encode_name(name: &str) -> String {
     let mut part = utf8_percent_encode(name, ESCAPED_CHARS).to_string();
@@ -35,8 +35,8 @@ pub fn encode_name(name: &str) -> String {
     part
 }
 
-/// FNV-1a, 64 bits: distinguishes long names with the same beginning. A collision does no harm, since files also have a
-/// unique number and the catalog holds the full names.
+/// FNV-1a, 64 bits: distinguishes long names with the same prefix. A collision does no harm, since files also have a
+/// unique id and the catalog holds the full names.
 fn fnv1a(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
@@ -63,7 +63,7 @@ pub fn data_file_path(table: &TableName, from_ns: i64, partition_ns: i64, id: u6
     )
 }
 
-/// The number of a file, from the end of its path.
+/// Parses the id of a file from the end of its path.
 #[must_use]
 pub fn parse_file_id(path: &str) -> Option<u64> {
     let name = path.rsplit('/').next()?.strip_suffix(".parquet")?;

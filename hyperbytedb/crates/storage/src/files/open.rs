@@ -1,5 +1,4 @@
-//! Keeps recently read files open: a small query would otherwise spend a twentieth of its time on opening and closing
-//! them.
+//! Keeps recently read files open: a small query would otherwise spend 5% of its time opening and closing them.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -40,7 +39,7 @@ impl OpenFileCache {
         Ok(file)
     }
 
-    /// Closes a file once nobody reads it any more: until then the disk cannot free its bytes.
+    /// Drops the cached handle of a file that is no longer read, so that its disk space can be freed.
     pub fn remove(&self, path: &str) {
         self.0.lock().pop(path);
     }

@@ -19,20 +19,20 @@ static NEXT_FILE_NUMBER: AtomicU64 = AtomicU64::new(0);
 
 /// The number of blocks that are fetched at once when a file is read sequentially.
 const READ_AHEAD_BLOCKS: usize = 8;
-/// The maximum number of prefetches of this size over all files, since a reader that stops leaves some unused.
+/// The maximum number of pending prefetches over all files. A reader that stops early leaves its prefetch unused.
 const MAX_PREFETCHES: usize = 4;
 
 /// Prefetches, the oldest first.
 static PREFETCHES: Mutex<VecDeque<Prefetch>> = Mutex::new(VecDeque::new());
 
 struct Prefetch {
-    /// The number of the open file.
+    /// The id of the [`RemoteFile`] that made the request.
     number: u64,
     blocks: Range<usize>,
     response: PendingBytes,
 }
 
-/// The store of files that are no longer on this disk.
+/// The remote storage that holds evicted files.
 pub trait RemoteStore: Send + Sync {
     /// Requests `length` bytes of a file, by its path in the catalog. The transfer runs in the background.
     fn request_range(&self, path: &str, offset: u64, length: u64) -> PendingBytes;
@@ -57,7 +57,7 @@ pub struct RemoteFile {
     entry: RemoteEntry,
     /// Unique among all files that are or were open.
     number: u64,
-    /// The path of the complete file, and below it the path of its blocks until then.
+    /// The file is at `partial_path` while blocks are missing, and is renamed to `final_path` once it is complete.
     final_path: PathBuf,
     partial_path: PathBuf,
     file: File,
@@ -70,7 +70,7 @@ pub struct RemoteFile {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum BlockState {
     Missing,
-    /// Somebody waits for the block and will write it.
+    /// Another reader is fetching the block.
     InFlight,
     Present,
 }
@@ -145,7 +145,7 @@ impl RemoteFile {
                     };
                     blocks.states[range].fill(state);
                     self.block_arrived.notify_all();
-                    // The failure of a prefetch may be long past, so the block is requested again.
+                    // A prefetch may have failed long ago, so its error is ignored and the block is requested again.
                     if !was_prefetched {
                         written?;
                     }
@@ -165,9 +165,9 @@ impl RemoteFile {
         Ok(())
     }
 
-    /// The blocks to wait for from `index` on, of which those up to `end` are needed. A reader that has read the previous
-    /// blocks probably continues, so the next ones are requested, too. The flag tells whether the blocks had been
-    /// prefetched.
+    /// Returns the blocks to wait for, starting at `index`, their pending response, and whether they were prefetched.
+    /// Only the blocks before `end` are needed, but a reader that has read the previous blocks is likely to continue,
+    /// so the following ones are requested, too.
     fn next_request(
         &self,
         blocks: &mut BlockMap,
@@ -221,7 +221,7 @@ impl RemoteFile {
         (range, response, was_prefetched)
     }
 
-    /// Requests the missing blocks from `from` on, not beyond `to`, and at most [`READ_AHEAD_BLOCKS`] of them.
+    /// Requests the missing blocks at the start of `from..to`, at most [`READ_AHEAD_BLOCKS`] of them.
     fn request_blocks(
         &self,
         blocks: &BlockMap,
@@ -284,7 +284,7 @@ impl Drop for RemoteFile {
         PREFETCHES
             .lock()
             .retain(|prefetch| prefetch.number != self.number);
-        // A complete file has no separate blocks any more.
+        // A complete file has been renamed, so there is nothing to remove.
         let _ignored = fs::remove_file(&self.partial_path);
     }
 }

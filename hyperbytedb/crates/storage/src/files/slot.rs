@@ -1,11 +1,11 @@
-//! The spans of time by which files are split: partitions, and slots of eight, 64 and more partitions for few rows.
+//! The time spans by which files are split: partitions, and wider slots of 8, 64 or more partitions for sparse data.
 
 /// The number of slots in the next wider one.
 pub const FAN_OUT: i64 = 8;
-/// The number of widths: partitions, and wider slots up to several decades of days.
+/// The number of slot widths, from one partition up to several decades.
 const LEVELS: u32 = 6;
 
-/// An aligned span of time: number `index` of the slots of this length, counted from 1970.
+/// An aligned span of time: the `index`-th slot of its level, counted from 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Slot {
     /// 0 for a partition.
@@ -14,8 +14,8 @@ pub struct Slot {
 }
 
 impl Slot {
-    /// The narrowest slot that contains a range of time, both ends included. If none does, the widest slot with its
-    /// start.
+    /// The narrowest slot that contains a time range (both ends included). If there is none, returns the widest slot
+    /// that contains the start of the range.
     #[must_use]
     pub fn containing((min_time, max_time): (i64, i64), partition_ns: i64) -> Self {
         let mut slot = Slot { level: 0, index: 0 };

@@ -14,16 +14,15 @@ use crate::table::Table;
 use crate::table::schema::Schema;
 use crate::table::tombstone::DatabaseTombstone;
 
-/// The number of new series in one flush from which on the catalog is asked to free its memory.
+/// If a flush adds at least this many series, the catalog's memory is released afterwards.
 const RELEASE_MEMORY_SERIES_THRESHOLD: usize = 32_768;
 
-/// The maximum size of new series in the transaction, in bytes. More are written ahead of it in parts, since RocksDB
-/// holds a whole batch in memory twice, and keeps that memory.
+/// The maximum size of new series in the transaction, in bytes. Any excess is written beforehand in batches, since
+/// RocksDB holds two copies of a batch in memory, and keeps that memory.
 const SERIES_BATCH_BYTES: usize = 1 << 20;
 
-/// Adds the series that the catalog lacks. Many series are written ahead of the transaction: after a crash the WAL,
-/// which still has their points, would bring them back anyway. Returns the number up to which the catalog has them
-/// then.
+/// Adds the series that the catalog lacks, and returns the number of series ids that it covers afterwards. Large
+/// batches are written before the transaction, which is safe: after a crash, WAL replay would recreate them anyway.
 fn add_series(
     state: &EngineState,
     changes: &mut CatalogTransaction,
@@ -98,7 +97,7 @@ pub(crate) fn commit(
     Ok(())
 }
 
-/// Replaces the frozen runs of a table by the new files.
+/// Replaces the frozen runs of a table with the new files.
 fn publish(state: &EngineState, table: &Table, files: &[FileEntry], persisted: usize) {
     for file in files {
         crate::metrics::file_written(file.bytes, file.rows);
@@ -116,8 +115,8 @@ fn publish(state: &EngineState, table: &Table, files: &[FileEntry], persisted: u
     state.adjust_unflushed_bytes(bytes_before, inner.unflushed_bytes());
 }
 
-/// Forgets tombstones that can hide nothing any more: all older points have left the WAL, memory and files. Where other
-/// nodes may send older points, tombstones stay until all nodes have agreed that none will. They also stay for as long
+/// Removes tombstones that no longer hide anything, because all older points have left the WAL, memory and files. In a
+/// cluster, tombstones stay until all nodes have agreed that none will send older points. They also stay for as long
 /// as a migration may copy such points.
 fn remove_obsolete_tombstones(
     state: &EngineState,

@@ -1,4 +1,4 @@
-//! Sets the memtables aside for a flush.
+//! Freezes the memtables for a flush.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub(crate) struct WalState {
     pub position: u64,
     /// The positions up to which other nodes' WALs had been applied here then.
     pub watermarks: Watermarks,
-    /// Tombstones older than this could be forgotten at that moment; later entries were accepted on that basis.
+    /// Tombstones below this version could be purged at that moment; later entries were admitted on that basis.
     pub purged_below: Version,
 }
 

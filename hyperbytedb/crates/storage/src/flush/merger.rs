@@ -8,7 +8,7 @@ use crate::memtable::merge_runs;
 use crate::state::EngineState;
 use crate::table::Table;
 
-/// Merges the runs of tables on request, until told to stop by `None`.
+/// Merges the runs of tables on request, until it receives `None`.
 pub(crate) fn merge_loop(state: &EngineState, tables: &Receiver<Option<Arc<Table>>>) {
     while let Ok(Some(table)) = tables.recv() {
         merge_table(state, &table);

@@ -1,12 +1,12 @@
-//! Decides how the rows of a flush are split into files. Pure.
+//! Decides how the rows of a flush are split into files. Does no I/O.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use crate::files::Slot;
 
-/// The approximate maximum number of files that a flush writes for partitions with few rows of one measurement. The
-/// history of many years is spread over thousands of partitions.
+/// The approximate maximum number of files that a flush writes for the sparse partitions of one measurement. Years of
+/// history would otherwise produce thousands of small files.
 const MAX_SMALL_FILES: usize = 16;
 /// A partition with at least this many rows gets a file of its own.
 const MIN_ROWS_FOR_OWN_FILE: usize = 8192;
@@ -15,15 +15,15 @@ const MIN_ROWS_FOR_OWN_FILE: usize = 8192;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SplitRules {
     pub partition_ns: i64,
-    /// The maximum length of one file.
+    /// The maximum time span of one file.
     pub max_span_ns: i64,
-    /// Partitions within these times get files of their own, since more points will come.
+    /// Partitions in this time range get their own files, since they are still receiving points.
     pub active_range: (i64, i64),
 }
 
 impl SplitRules {
-    /// Groups consecutive partitions, given with their row counts, into one file each. The groups are as narrow as the
-    /// number of files allows.
+    /// Groups consecutive partitions, given with their row counts, into one range per file. Uses the narrowest ranges
+    /// that stay within the limit on small files.
     pub fn group_partitions(&self, partitions: &BTreeMap<i64, usize>) -> Vec<RangeInclusive<i64>> {
         let slot_at = |partition: i64, level: u32| {
             let time = partition.saturating_mul(self.partition_ns);
@@ -103,7 +103,7 @@ mod tests {
             files,
             [(0, 4095), (4096, 8191), (8192, 12_287), (12_288, 14_999)]
         );
-        // As long as the policy allows.
+        // The maximum span of the policy limits the width of files.
         let files = split((0..15_000).map(|day| (day, 1)), 51_200);
         assert_eq!(files.len(), 30);
     }

@@ -7,8 +7,8 @@ use crate::state::{EngineState, ReplicationSource};
 
 const NS_PER_MS: i64 = 1_000_000;
 
-/// Truncates the WAL up to the last entry that nobody needs any more: the flushed ones, and in a cluster only the
-/// acknowledged ones. A node that does not fetch them can delay truncation only up to limits of size and age.
+/// Truncates the flushed entries from the WAL. In a cluster they must also be acknowledged, but an unresponsive peer
+/// can delay truncation only until the WAL reaches its size or age limit.
 ///
 /// # Errors
 /// When the WAL cannot be read or truncated.
@@ -38,7 +38,8 @@ pub(crate) fn truncate(state: &EngineState) -> Result<()> {
     Ok(())
 }
 
-/// The position up to which these limits alone require truncation. A lack of disk space counts as a limit, too.
+/// The position up to which the size and age limits force truncation. When the disk is low on space, the size limit
+/// is zero.
 fn forced_truncation_position(state: &EngineState, stream: &ReplicationSource) -> Result<u64> {
     let now_millis = u64::try_from(state.clock.now_ns() / NS_PER_MS).unwrap_or(0);
     let age = u64::try_from(stream.config.retain_age_max.as_millis()).unwrap_or(u64::MAX);

@@ -11,7 +11,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The wait after a failed flush.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Runs flushes when memory is full, points are old, or somebody asks for one.
+/// Runs flushes when memory is full, points are old, or a flush is requested.
 pub(crate) fn flush_loop(state: &EngineState) {
     loop {
         {

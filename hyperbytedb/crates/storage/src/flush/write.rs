@@ -25,13 +25,13 @@ use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::Tombstones;
 
-/// Nanoseconds before and after now within which more points are expected, some of them from clocks that are ahead.
+/// Points within this distance of now are still expected to arrive, including those from clocks that run fast.
 const ACTIVE_WINDOW_NS: i64 = 24 * 3_600_000_000_000;
 
 /// The approximate memory that the columns of a row group may take, in bytes.
 const ROW_GROUP_BYTES: usize = 32 << 20;
 
-/// A table whose runs are being written, as it was at the start.
+/// The flush of one table, with a snapshot of its metadata taken at the start.
 struct TableFlush<'a> {
     state: &'a EngineState,
     table: &'a Table,
@@ -39,7 +39,7 @@ struct TableFlush<'a> {
     columns: Vec<ColumnDef>,
     retyped: MultiTypeFields,
     series: SeriesSet,
-    /// The positions of series in the order of files, by id.
+    /// The position of each series in the sort order of data files, indexed by series id.
     ranks: Vec<u32>,
     tombstones: Tombstones,
     split_rules: SplitRules,
@@ -49,8 +49,7 @@ struct TableFlush<'a> {
 /// rows.
 ///
 /// # Errors
-/// When a file cannot be written. The files written before are orphaned then; the caller or the next start removes
-/// them.
+/// When a file cannot be written. Files written earlier become orphans, which the caller or the next start removes.
 pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<Vec<FileEntry>> {
     let FrozenTable { table, runs } = frozen;
     let series: SeriesSet = runs
@@ -95,8 +94,8 @@ impl TableFlush<'_> {
     fn merged(&self, sources: &[&Rows]) -> Rows {
         let options = MergeOptions {
             ranks: Some(&self.ranks),
-            // Without row versions, all rows of a file count with the latest version, so points that an earlier delete
-            // hides must not get into the file.
+            // Without row versions, all rows of a file get its highest version. Deleted points would reappear, so they
+            // must be dropped here.
             tombstones: &self.tombstones,
             ..MergeOptions::default()
         };
@@ -132,7 +131,7 @@ impl TableFlush<'_> {
         Ok(files)
     }
 
-    /// Writes some series at a time, since merged and encoded rows take as much memory as their sources.
+    /// Writes a few series at a time, since merged and encoded rows take as much memory as their sources.
     fn write_in_batches(&self, slot: Slot) -> Result<Vec<FileEntry>> {
         let series_key = |id| self.table.read().series.key(id).to_vec();
         let mut writer = None;
@@ -160,7 +159,7 @@ impl TableFlush<'_> {
         Ok(file.into_iter().collect())
     }
 
-    /// Groups the series in the order of files, as many as have rows for one step.
+    /// Splits the series, in the sort order of data files, into batches of about `flush_rows` rows.
     fn series_batches(&self) -> Vec<SeriesSet> {
         let mut rows = vec![0; self.ranks.len()];
         for span in self.runs.iter().flat_map(|run| run.series_rows(None)) {
@@ -209,7 +208,7 @@ impl TableFlush<'_> {
         }
     }
 
-    /// The number and the path of a new file.
+    /// Allocates the id and the path of a new file.
     fn next_id_and_path(&self, slot: Slot) -> (u64, String) {
         let id = self.state.inventory.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let partition_ns = self.split_rules.partition_ns;

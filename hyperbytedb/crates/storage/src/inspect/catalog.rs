@@ -1,4 +1,4 @@
-//! Reports on the catalog: policies with their expiring data, measurements by slots of time, and deletes with the files
+//! Reports on the catalog: policies with their expiring data, measurements by time slot, and deletes with the files
 //! that still contain deleted points.
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use crate::table::tombstone::DatabaseTombstone;
 /// A summary of the catalog.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct CatalogReport {
-    /// The id by which other nodes know the catalog and its WAL.
+    /// The ids by which peers know the catalog and its WAL.
     pub db_id: String,
     pub log_id: String,
     /// WAL entries up to this one are in files.
@@ -42,7 +42,7 @@ pub struct DatabaseReport {
 pub struct PolicyReport {
     pub name: String,
     pub is_default: bool,
-    /// 0: for ever.
+    /// 0 means infinite retention.
     pub duration_ns: i64,
     pub shard_duration_ns: i64,
     #[serde(flatten)]
@@ -64,7 +64,7 @@ pub struct MeasurementReport {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct SlotReport {
     pub from_ns: i64,
-    /// Excluded.
+    /// Exclusive.
     pub to_ns: i64,
     pub files: u64,
     pub rows: u64,
@@ -78,13 +78,13 @@ pub struct SlotReport {
 pub struct TombstoneReport {
     /// Milliseconds since 1970.
     pub created_ms: u64,
-    /// `None`: all policies.
+    /// `None` means all policies.
     pub policy: Option<String>,
     pub measurements: MeasurementScope,
     pub series: SeriesPredicate,
-    /// Included.
+    /// Inclusive.
     pub min_time: i64,
-    /// Included.
+    /// Inclusive.
     pub max_time: i64,
     /// The number of files in which it may still hide points.
     pub files: u64,

@@ -9,7 +9,7 @@ use super::{CatalogRecords, Inspector};
 use crate::error::Result;
 use crate::orphans::ORPHAN_SUFFIX;
 
-/// The time that a file may exist before the catalog names it, while the other files of the same flush are written.
+/// How long a new file may be absent from the catalog while the other files of its flush are written.
 const GRACE_PERIOD: Duration = Duration::from_secs(600);
 
 /// The differences between disk and catalog.
@@ -19,13 +19,13 @@ pub struct OrphanReport {
     pub orphans: Vec<String>,
     /// The size of the orphaned files in bytes.
     pub bytes: u64,
-    /// Orphaned files that a start has renamed and keeps for a while.
+    /// Orphaned files that were renamed at startup and are kept for a while.
     #[serde(rename = "aside")]
     pub renamed: Vec<String>,
-    /// Files so recent that the catalog may be about to name them.
+    /// Files so recent that they may be about to enter the catalog.
     #[serde(rename = "young")]
     pub recent: Vec<String>,
-    /// Files that the catalog names but that do not exist: their points are lost.
+    /// Files that are in the catalog but not on disk: their points are lost.
     pub missing: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The disk usage of databases, and the space that is about to be freed. Pure.
+//! The disk usage of databases, and the space that is about to be freed. Does no I/O.
 
 use points::calendar::DAY_NS;
 use serde::Serialize;
@@ -37,10 +37,10 @@ pub struct MeasurementUsage {
     pub rows: u64,
 }
 
-/// The number of measurements that are listed for each policy at most.
+/// The maximum number of measurements that are listed for each policy.
 const MAX_LISTED_MEASUREMENTS: usize = 20;
 
-/// Chooses the measurements to list.
+/// Returns the largest measurements, in descending order of size.
 #[must_use]
 pub fn largest(mut measurements: Vec<MeasurementUsage>) -> Vec<MeasurementUsage> {
     measurements.retain(|measurement| measurement.files > 0);

@@ -66,7 +66,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// Returns `None` if the file was compacted or removed since.
+    /// Returns `None` if the file was compacted or removed in the meantime.
     fn verdict(&self, file: &FileEntry) -> Result<Option<FileVerdict>> {
         let Ok(reader) = self.store.open_file(&file.path) else {
             let records = CatalogRecords::load(&self.open_catalog()?)?;

@@ -11,7 +11,7 @@ use crate::wal::{Wal, decode_entry};
 /// A summary of the WAL.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 pub struct WalReport {
-    /// The id by which other nodes know it.
+    /// The id by which peers know this WAL.
     pub log_id: String,
     /// The first and the last entry.
     pub first: Option<u64>,
@@ -20,9 +20,9 @@ pub struct WalReport {
     pub bytes: u64,
     /// Entries up to this one are in files.
     pub flushed: u64,
-    /// Entries that are not in files yet, which a start replays.
+    /// Entries that are not in files yet, and would be replayed at startup.
     pub unflushed_entries: u64,
-    /// By database and policy.
+    /// The totals for each database and policy.
     pub written_to: Vec<EntriesReport>,
     /// Entries that cannot be read, with the reason.
     #[serde(rename = "damaged")]

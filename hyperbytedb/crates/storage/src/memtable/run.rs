@@ -11,8 +11,8 @@ use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 
-/// The average number of rows per series from which on a run stores where each series begins. Finding that out again
-/// for every read would touch memory all over the run.
+/// A run stores the offset of each series if it averages at least this many rows per series. Searching for the offsets
+/// on every read would touch memory all over the run.
 const MIN_ROWS_FOR_OFFSETS: usize = 8;
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
@@ -30,7 +30,7 @@ pub struct SortedRun {
     /// The highest version of any value.
     pub max_version: Version,
     pub bytes: usize,
-    /// The rows of all series; `None` if series have few rows on average.
+    /// The row range of each series; `None` if series have few rows on average.
     series_offsets: Option<Arc<[SeriesRows]>>,
 }
 
@@ -50,7 +50,7 @@ impl SeriesRows {
         self.from as usize..self.to as usize
     }
 
-    /// Calls `visit` with the rows that lie in `ranges` of time (sorted and disjoint, both ends included).
+    /// Calls `visit` with the rows in the time `ranges` (sorted and disjoint, both ends included).
     pub fn visit_time_ranges(
         &self,
         rows: &Rows,
@@ -211,8 +211,8 @@ fn series_offsets(rows: &Rows) -> Option<Arc<[SeriesRows]>> {
     Some(series_offsets.into())
 }
 
-/// The number of rising times before `time`. Looks first where `time` would be if the times were spread evenly, as
-/// measured points mostly are, and from there in growing steps.
+/// The number of elements before `time` in the ascending `times`. Starts with an interpolated guess, since most points
+/// are evenly spaced, and continues with an exponential search.
 #[must_use]
 pub fn lower_bound(times: &[i64], time: i64) -> usize {
     let (Some(first), Some(last)) = (times.first(), times.last()) else {
@@ -227,7 +227,7 @@ pub fn lower_bound(times: &[i64], time: i64) -> usize {
     let length = |from: i64, to: i64| i128::from(to) - i128::from(from);
     let fraction = length(*first, time) as f64 / length(*first, *last) as f64;
     let guess = ((fraction * (times.len() - 1) as f64) as usize).min(times.len() - 1);
-    // All times before `low` are before `time`, and none from `high` on is.
+    // Invariant: `times[..low]` are before `time`, and `times[high..]` are not.
     let (mut low, mut high) = (1, times.len() - 1);
     let mut step = 1;
     if times[guess] < time {

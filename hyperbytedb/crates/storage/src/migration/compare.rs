@@ -1,4 +1,4 @@
-//! Compares the other server's points with this node's, value by value.
+//! Compares the source server's points with this node's, value by value.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -22,34 +22,34 @@ use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
-/// The number of fields with surplus values that are named.
+/// The maximum number of reported fields with surplus values.
 const MAX_SURPLUS_FINDINGS: usize = 100;
 
-/// How the two sides differ in a value. The first three are faults of the migration.
+/// How a value differs between the source and this node. The first three variants are migration errors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ValueOutcome {
     Missing,
     Different,
-    /// The migration has copied it, and the other server no longer has it.
+    /// The migration copied it, but the source server no longer has it.
     Surplus,
     ChangedByClient,
     DeletedByClient,
     AddedByClient,
-    /// The other server took it after the compared source was made.
+    /// The source server received it after the compared snapshot was taken.
     LaterCopy,
 }
 
 /// The values of a field of a series that have the same outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FieldFinding {
-    /// The series, the field and its type, for people.
+    /// A human-readable description of the series, the field and its type.
     pub field: String,
     pub outcome: ValueOutcome,
     pub values: u64,
 }
 
-/// The number of this node's values of a field of a series that the other server has, too, equal or not.
+/// The number of values of one series and field that exist on both sides, whether they are equal or not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct FieldMatches {
     /// A hash of the series and the field.
@@ -65,12 +65,12 @@ pub struct BatchComparison {
     pub matches: BTreeMap<String, Vec<FieldMatches>>,
 }
 
-/// A field of a series of the other server, and what was found of it here.
+/// A field of one series on the source server, with the results of its lookup on this node.
 struct ExpectedField<'a> {
     rows: &'a points::Table,
     range: Range<usize>,
     field: &'a FieldColumn,
-    /// For each row of the range; `None` if it is equal or has no value.
+    /// The outcome for each row of the range; `None` if the value is equal on both sides, or null.
     outcomes: Vec<Option<ValueOutcome>>,
     matches: FieldMatches,
 }
@@ -108,7 +108,7 @@ pub(crate) fn compare(
                 },
             )?;
         }
-        // Without a migration, any version will do that is older than the deletes.
+        // Without a migration, any version that is older than the deletes will do.
         let version = scope.source.unwrap_or(Version(1));
         let matches = comparison
             .matches
@@ -320,7 +320,7 @@ fn describe(
     format!("{measurement}{tags} {field} ({field_type})")
 }
 
-/// Names some fields of a measurement that have more migrated values than [`compare`] has matched, by field id.
+/// Reports fields that have more migrated values than [`compare`] matched. `matched` holds these counts by field id.
 pub(crate) fn surplus(
     state: &EngineState,
     scope: &VerifyScope,

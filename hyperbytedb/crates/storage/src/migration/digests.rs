@@ -15,7 +15,7 @@ use crate::table::Table;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct OriginDigests {
     pub migrated: ValueDigest,
-    /// Copies of writes that the other server took after the compared source was made.
+    /// Copies of writes that the source server received after the compared snapshot was taken.
     pub later_copies: ValueDigest,
     pub client: ValueDigest,
 }
@@ -47,8 +47,8 @@ pub(crate) fn digests(
     Ok(by_measurement)
 }
 
-/// Returns true if the migration has stored values in a scope that are later than its source. Reads only the times of
-/// files and runs that may have some.
+/// Returns true if the migration has stored values in a scope that are newer than its source snapshot. Reads only the
+/// time ranges of files and runs that may contain such values.
 pub(crate) fn has_later_copies(state: &EngineState, scope: &VerifyScope) -> Result<bool> {
     let classifier = OriginClassifier::new(state, scope);
     let Some((range, source)) = classifier.0 else {

@@ -24,9 +24,9 @@ pub struct DataFiles {
     store: LocalStore,
     footers: FooterCache,
     open_files: OpenFileCache,
-    /// The store of files that are no longer on this disk.
+    /// The remote storage that holds evicted files.
     remote: Option<Arc<dyn RemoteStore>>,
-    /// The paths of these files.
+    /// The paths of the evicted files.
     evicted: Arc<RwLock<HashSet<String>>>,
     corrupt: CorruptFiles,
 }
@@ -44,10 +44,10 @@ impl DataFiles {
         }
     }
 
-    /// Reads files that are no longer on this disk from `remote`.
+    /// Sets the remote storage from which evicted files are read.
     ///
     /// # Errors
-    /// When there are such files but `remote` is `None`, or the directory cannot be read.
+    /// When there are evicted files but `remote` is `None`, or the directory cannot be read.
     pub fn with_remote(mut self, remote: Option<Arc<dyn RemoteStore>>) -> Result<Self> {
         let evicted = self.store.evicted_files()?;
         if remote.is_none() && !evicted.is_empty() {
@@ -168,7 +168,7 @@ impl DataFiles {
         rows.inspect_err(|error| self.record_failure(file, error))
     }
 
-    /// Reads a whole file against its checksums. A file without checksums is accepted.
+    /// Verifies a whole file against its checksums. A file without checksums is accepted.
     ///
     /// # Errors
     /// When the file is missing, unreadable or corrupt; the message names it.
@@ -207,7 +207,7 @@ impl DataFiles {
         FileWriter::new(&self.store, spec)
     }
 
-    /// Removes a file that is not in the catalog, or no longer.
+    /// Removes a file that is not in the catalog.
     ///
     /// # Errors
     /// When the file cannot be removed.
@@ -222,7 +222,7 @@ impl DataFiles {
         self.corrupt.forget(&file.path);
     }
 
-    /// A new file may take this path, while earlier readers keep the old one.
+    /// Drops the cached footer and handle, so that a replacement can take this path. Current readers keep the old file.
     fn close(&self, file: &FileEntry) {
         self.footers.forget(&file.path);
         self.open_files.remove(&file.path);
@@ -237,10 +237,10 @@ impl DataFiles {
         }
     }
 
-    /// Fails when a file is missing or has the wrong length.
+    /// Checks that a file exists and has the recorded length.
     ///
     /// # Errors
-    /// Names the file.
+    /// When the file is missing or has another length; the message names it.
     pub fn check_length(&self, file: &FileEntry) -> Result<()> {
         if self.is_evicted(file) {
             return Ok(());

@@ -16,7 +16,7 @@ use crate::files::ReadAt;
 /// The number of bytes read at once when the caller gives no length.
 const READ_BYTES: usize = 64 << 10;
 
-/// Keeps the first failed read, since the library's own errors do not always tell that reading failed.
+/// Keeps the first failed read, since the library's own errors do not always reveal an I/O failure.
 #[derive(Clone, Default)]
 pub struct FirstReadError(Arc<OnceLock<io::Error>>);
 

@@ -1,4 +1,4 @@
-//! Data files that readers have found damaged or missing, until they are replaced.
+//! Data files that readers have found corrupt or missing, until they are replaced.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::error::StorageError;
 
-/// The damaged files by path.
+/// The corrupt files by path.
 #[derive(Default)]
 pub struct CorruptFiles(Mutex<BTreeMap<String, Corruption>>);
 
@@ -17,7 +17,7 @@ struct Corruption {
     identity: Option<FileIdentity>,
 }
 
-/// A replacement for a file has another inode number or time.
+/// The inode number and modification time of a file, which change when it is replaced.
 type FileIdentity = (u64, i64, i64);
 
 fn file_identity(path: &Path) -> Option<FileIdentity> {
@@ -26,8 +26,8 @@ fn file_identity(path: &Path) -> Option<FileIdentity> {
 }
 
 impl CorruptFiles {
-    /// Records and logs the file at `local_path`, once, if the error means that it is damaged or missing. A file that merely
-    /// could not be read now may be intact.
+    /// Records and logs the file at `local_path`, once, if the error means that it is corrupt or missing. Other read
+    /// errors may be temporary, and are ignored.
     pub fn record(&self, path: &str, local_path: &Path, error: &StorageError) {
         let identity = file_identity(local_path);
         if !matches!(error, StorageError::CorruptFile { .. }) && identity.is_some() {

@@ -15,13 +15,13 @@ pub enum BitWidths {
     Aligned,
 }
 
-/// The number of differences with the same offset.
+/// The number of differences in a block, which share one offset.
 const BLOCK: usize = 512;
-/// The number of differences with the same width.
+/// The number of differences in a miniblock, which share one width.
 const MINIBLOCK: usize = 128;
 const MINIBLOCKS: usize = BLOCK / MINIBLOCK;
 /// The smallest block that Parquet allows. Used for pages of few values, which would be mostly padding otherwise, and
-/// for pages of several series, since a jump spoils a whole block.
+/// for pages of several series, since a jump between series widens a whole block.
 const SMALL_BLOCK: usize = 128;
 
 /// The minimum average distance between jumps for large blocks to be worthwhile.
@@ -190,7 +190,7 @@ pub fn decode(mut bytes: &[u8], limit: usize, out: &mut Vec<i64>) -> Option<()> 
                 break;
             }
             let width = usize::from(*width);
-            // The last block may be cut short.
+            // The last block may be truncated.
             let (packed, rest) = bytes.split_at((miniblock_len * width / 8).min(bytes.len()));
             bytes = rest;
             let batch_len = remaining.min(miniblock_len);

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 /// The maximum size of all cached dictionaries, in bytes.
 const MAX_BYTES: usize = 32 << 20;
 
-/// The number of the file, from [`DictionaryCache::allocate_file_id`], and the offset in it.
+/// The id of the file, from [`DictionaryCache::allocate_file_id`], and the offset in it.
 type DictionaryKey = (u64, i64);
 
 /// The dictionaries of several files.
@@ -37,7 +37,7 @@ impl Default for DictionaryCache {
 }
 
 impl DictionaryCache {
-    /// Returns a unique number for a file.
+    /// Returns a unique id for a file.
     pub fn allocate_file_id(&self) -> u64 {
         self.next_file_id.fetch_add(1, Ordering::Relaxed)
     }

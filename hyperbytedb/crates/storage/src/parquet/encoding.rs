@@ -1,4 +1,4 @@
-//! Chooses the encoding that makes a column smallest: its type determines the candidates, and a measurement decides.
+//! Chooses the most compact encoding for a column. Its type determines the candidates, which are tried on a sample.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -25,13 +25,13 @@ pub enum ColumnEncoding {
     Plain(Encoding),
 }
 
-/// The number of pages that are encoded on trial, spread over the column.
+/// The number of pages in the sample, which are spread over the column.
 const SAMPLE_PAGES: usize = 2;
 
 /// The level of zstd for all files.
 pub const ZSTD_LEVEL: i32 = 3;
 
-/// zstd at the level for all files.
+/// The compression of all files: zstd at [`ZSTD_LEVEL`].
 #[must_use]
 pub fn compression() -> Compression {
     Compression::ZSTD(ZstdLevel::try_new(ZSTD_LEVEL).unwrap_or_default())

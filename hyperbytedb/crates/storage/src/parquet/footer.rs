@@ -38,7 +38,7 @@ pub struct Footer {
     /// The cache for the dictionaries of all files.
     pub dictionaries: Arc<DictionaryCache>,
     pub page_cache: Arc<PageCache>,
-    /// The number of the file in both caches.
+    /// The id of the file in both caches.
     pub cache_id: u64,
     /// The approximate size in memory in bytes.
     bytes: usize,
@@ -48,8 +48,8 @@ pub struct Footer {
 struct FileSeriesIds {
     /// [`NO_SERIES`] for series that are missing in the index.
     ids: Vec<SeriesId>,
-    /// The state of the index: how many series were dropped, and, if a series of the file was missing, how many ids
-    /// were issued.
+    /// The state of the index when `ids` was computed: the number of dropped series and, if a series of the file was
+    /// missing, the number of issued ids.
     drops: u64,
     issued_ids: Option<usize>,
 }
@@ -58,7 +58,7 @@ struct FileSeriesIds {
 const NO_SERIES: SeriesId = SeriesId::MAX;
 
 impl Footer {
-    /// Reads the series of the file one by one; `None` if their list is damaged.
+    /// Reads the series of the file one by one; `None` if their list is corrupt.
     #[must_use]
     pub fn series_reader(&self) -> Option<SeriesReader> {
         find_metadata_value(&self.metadata, SERIES_KEY).and_then(SeriesReader::new)
@@ -73,7 +73,7 @@ impl Footer {
         Some(sorted[position.ok()?])
     }
 
-    /// The text under a key.
+    /// The value of a key in the footer's metadata.
     #[must_use]
     pub fn metadata_value(&self, key: &str) -> Option<&str> {
         find_metadata_value(&self.metadata, key)
@@ -118,7 +118,7 @@ impl Footer {
             })
     }
 
-    /// Calls `visit` for each selected series of the file (without a set, for all) in the order of rows.
+    /// Calls `visit` for each selected series of the file in row order. Without a selection, visits all series.
     pub fn visit_ranges(
         &self,
         index: &SeriesIndex,
@@ -169,7 +169,7 @@ impl Footer {
     }
 }
 
-/// The rows of the file in one page of times.
+/// The row range and time bounds of one page of the `time` column.
 pub struct TimePage {
     pub first_row: u64,
     pub end_row: u64,
@@ -183,7 +183,7 @@ pub type OpenFile<'a> = dyn Fn() -> Result<Arc<dyn ReadAt>> + 'a;
 /// A cache of recently used footers, by their paths in the catalog.
 pub struct FooterCache {
     footers: Mutex<LruCache<String, Arc<Footer>>>,
-    /// The maximum size of all footers in bytes. A larger footer is kept alone.
+    /// The maximum size of all footers in bytes. A footer that exceeds it is cached as the only entry.
     max_bytes: usize,
     /// The size of all footers.
     bytes: AtomicUsize,
@@ -217,7 +217,7 @@ impl FooterCache {
     /// The footer of a file. `open` opens the file, and errors name it as `local_path`.
     ///
     /// # Errors
-    /// When the file is missing or damaged; the message names it.
+    /// When the file is missing or corrupt; the message names it.
     pub fn get(&self, local_path: &Path, path: &str, open: &OpenFile<'_>) -> Result<Arc<Footer>> {
         if let Some(footer) = self.footers.lock().get(path) {
             return Ok(footer.clone());
@@ -265,7 +265,7 @@ impl FooterCache {
         (entries, bytes)
     }
 
-    /// Forgets a file.
+    /// Removes the footer of a file from the cache.
     pub fn forget(&self, path: &str) {
         let mut footers = self.footers.lock();
         if let Some(footer) = footers.pop(path) {
@@ -281,7 +281,7 @@ pub(super) fn corruption_error(path: &Path, message: impl std::fmt::Display) -> 
     }
 }
 
-/// Converts a read error. A file whose bytes could not be read now may be intact, and must not count as damaged.
+/// Converts a read error. An I/O failure may be temporary, so it must not count as corruption.
 pub(super) fn read_error(path: &Path, error: &io::Error) -> StorageError {
     match error.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData => corruption_error(path, error),
@@ -298,7 +298,7 @@ fn read_footer(
     let file =
         FileChunkReader::new(file).map_err(|error| StorageError::io("cannot read", path, error))?;
     // Skips the Arrow schema that is stored for other readers: Parquet's own types suffice, and the library panics on a
-    // damaged schema.
+    // corrupt schema.
     let options = ArrowReaderOptions::new()
         .with_skip_arrow_metadata(true)
         .with_page_index_policy(PageIndexPolicy::Optional);
@@ -390,7 +390,7 @@ impl Iterator for SeriesSpans {
     }
 }
 
-/// The text under a key of the footer.
+/// The value of a key in the footer's metadata.
 fn find_metadata_value<'a>(metadata: &'a ArrowReaderMetadata, key: &str) -> Option<&'a str> {
     let pairs = metadata.metadata().file_metadata().key_value_metadata()?;
     let pair = pairs.iter().find(|pair| pair.key == key)?;

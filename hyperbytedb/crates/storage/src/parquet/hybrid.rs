@@ -1,5 +1,5 @@
-//! Small numbers as runs and bit-packed groups of eight (Parquet's `RLE`): used for definition levels and dictionary
-//! codes.
+//! Parquet's `RLE` hybrid encoding, which stores small numbers as runs and as bit-packed groups of eight. It is used
+//! for definition levels and dictionary codes.
 
 use points::varint::{push_varint, take_varint};
 
@@ -72,7 +72,7 @@ pub fn decode(mut bytes: &[u8], width: usize, count: usize, out: &mut Vec<u32>) 
         let batch_len;
         if header & 1 == 1 {
             let length = (header >> 1).checked_mul(width)?;
-            // The last group may be cut short.
+            // The last group may be truncated.
             let (packed, rest) = bytes.split_at(length.min(bytes.len()));
             batch_len = remaining.min((header >> 1).saturating_mul(8));
             if packed.len() * 8 < batch_len * width {

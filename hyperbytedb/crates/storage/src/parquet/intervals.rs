@@ -1,9 +1,9 @@
-//! The times of series with regular intervals, as most collected series have.
+//! A compact form for the timestamps of series with regular intervals, which most collected series have.
 //!
-//! If the times of a series form a few arithmetic progressions, the footer contains these. The rows of a time are then
-//! calculated without reading pages of times. A gap or a change of the interval starts another progression.
+//! If the times of a series form a few arithmetic progressions, the footer stores these. Readers can then compute the
+//! rows of a time range without reading the `time` column. A gap or a change of interval starts a new progression.
 //!
-//! The footer contains base64 of zstd of the following, for each series in the order of rows: the number of
+//! The footer stores the following for each series in row order, as base64-encoded zstd: the number of
 //! progressions (varint, 0 if the times are not regular), and for each progression the distance from the previous time
 //! (varint, not for the first), its rows (varint), and its step (varint, not for a single row).
 
@@ -19,11 +19,11 @@ use super::series_ranges::{SeriesSpan, decompress_text};
 const MIN_SERIES_ROWS: usize = 8;
 /// The minimum average number of rows per progression; with fewer, the times do not count as regular.
 const MIN_ROWS_PER_PROGRESSION: usize = 64;
-/// The maximum number of progressions of one series in memory, in addition to those that its rows allow. A series with
-/// more counts as irregular, whatever its later times are.
+/// While it is written, a series may exceed the number of progressions that its row count allows by this many. Beyond
+/// that it counts as irregular, whatever its later times are.
 const MAX_EXTRA_PROGRESSIONS: usize = 65_536;
 
-/// Rows of one series whose times have the same distance.
+/// Consecutive rows of one series with evenly spaced times.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Progression {
     first_row: u64,
@@ -62,7 +62,7 @@ impl Progression {
     }
 }
 
-/// A progression by its number of rows, their distance, and the gap after the previous progression in nanoseconds.
+/// A progression as it is encoded: the gap after the previous one, the row count and the step. Times are nanoseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct RelativeProgression {
     gap: i64,
@@ -123,7 +123,7 @@ impl ProgressionFinder {
         self.progressions = Vec::new();
     }
 
-    /// Returns the progressions of all times, or none if there are too many, and starts anew.
+    /// Returns the progressions of all times, or none if there are too many, and resets the finder.
     fn finish(&mut self) -> Vec<RelativeProgression> {
         let finder = std::mem::take(self);
         let max_progressions = 1 + finder.rows / MIN_ROWS_PER_PROGRESSION;
@@ -181,7 +181,7 @@ pub struct Intervals {
 }
 
 impl Intervals {
-    /// Decodes the text of a footer, for series with the given rows; `None` if it is damaged.
+    /// Decodes the text of a footer, for series with the given rows; `None` if it is corrupt.
     #[must_use]
     pub fn decode(text: &str, series: impl Iterator<Item = SeriesSpan>) -> Option<Self> {
         let bytes = decompress_text(text)?;
@@ -263,7 +263,7 @@ impl Intervals {
         for progression in progressions {
             let from = rows.start.max(progression.first_row);
             let to = rows.end.min(progression.end_row());
-            // Additions on local values are vectorized; multiplications of 64 bits are not.
+            // The compiler vectorizes additions on local values, but not 64-bit multiplications.
             let (mut next, step) = (progression.time_at(from), progression.step);
             out.extend((0..(to - from) as usize).map(move |_| {
                 let time = next;
@@ -318,7 +318,7 @@ mod tests {
     use crate::parquet::series_ranges::{self, SeriesList, SeriesRange};
     use proptest::prelude::*;
 
-    /// Times from parts of (rows, step, gap to the previous part).
+    /// Builds times from parts of (rows, step, gap to the previous part).
     fn build_times(parts: &[(usize, i64, i64)], first: i64) -> Vec<i64> {
         let mut times = vec![first];
         for (rows, step, gap) in parts {

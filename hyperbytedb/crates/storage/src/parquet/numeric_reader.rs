@@ -29,7 +29,7 @@ const MAX_READ_BYTES: usize = 1 << 28;
 /// read the column. With `use_cache`, the pages are cached.
 ///
 /// # Errors
-/// When the file cannot be read or is damaged.
+/// When the file cannot be read or is corrupt.
 pub fn read(
     file: &dyn ReadAt,
     footer: &Footer,
@@ -101,8 +101,8 @@ pub fn read(
     Ok(out.into_array(data_type))
 }
 
-/// The key in the page cache for single rows, such as the newest one of each series. Each costs a whole page, so they
-/// still fit into the cache when their pages do not.
+/// The page cache key for a selection of single rows, such as the newest row of each series. Reading each row decodes a
+/// whole page, so the rows themselves are cached: they fit into the cache even when their pages do not.
 fn single_rows_key(footer: &Footer, leaf: usize, rows: &[Range<u64>]) -> Option<PageCacheKey> {
     let are_single = rows.iter().all(|rows| rows.end - rows.start == 1);
     are_single.then(|| {
@@ -143,7 +143,7 @@ fn is_readable(metadata: &ParquetMetaData, leaf: usize, data_type: &DataType) ->
 /// Decoded values and their validity bits.
 struct ColumnBuilder {
     bits: Vec<i64>,
-    /// Starts at the first null.
+    /// Allocated at the first null.
     validity: Option<BooleanBufferBuilder>,
 }
 
@@ -155,7 +155,7 @@ impl ColumnBuilder {
         }
     }
 
-    /// Marks the latest rows as having values.
+    /// Marks the rows appended since the last call as non-null.
     fn mark_valid(&mut self) {
         if let Some(valid) = &mut self.validity {
             valid.append_n(self.bits.len() - valid.len(), true);
@@ -198,7 +198,7 @@ struct ColumnChunkReader<'a> {
     cache: Option<&'a PageCache>,
     locations: &'a [PageLocation],
     dictionary_offset: Option<i64>,
-    /// The row of the file with which the row group begins.
+    /// The first row of the row group, numbered within the file.
     start: u64,
     end: u64,
 }
@@ -447,7 +447,7 @@ fn end_offset(page: &PageLocation) -> i64 {
         .saturating_add(i64::from(page.compressed_page_size))
 }
 
-/// Replaces the contents of the buffer by bytes of a file.
+/// Replaces the contents of the buffer with a byte range of a file.
 fn read_at(file: &dyn ReadAt, bytes: Range<i64>, out: &mut Vec<u8>) -> Result<(), PageError> {
     let length = usize::try_from(bytes.end.saturating_sub(bytes.start));
     let (Ok(from), Ok(length @ ..=MAX_READ_BYTES)) = (u64::try_from(bytes.start), length) else {

@@ -22,26 +22,25 @@ use super::hybrid;
 use super::page_writer::{ChunkPageWriter, DataPage, EncodedChunk};
 use crate::{long_work, simd};
 
-/// The maximum number of different values in a dictionary.
+/// The maximum number of distinct values in a dictionary.
 pub const DICTIONARY_VALUES_MAX: usize = 1 << 16;
-/// The levels of zstd that are tried on the first page of a column. If the packed numbers are noise, a thorough search
-/// for repetitions finds none and costs bytes.
+/// The zstd levels that are tried on the first page of a column. If the packed numbers are noise, a higher level finds
+/// no repetitions and produces larger output.
 const ZSTD_LEVELS: [i32; 2] = [ZSTD_LEVEL, 1];
 
 /// The encoding of the numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NumberEncoding {
     Delta(BitWidths),
-    /// The different values once, sorted, and for each row the index of its value.
+    /// A sorted dictionary of the distinct values, and for each row the index of its value.
     Dictionary(BitWidths),
-    /// A dictionary with gaps: each code consists of two digits of one byte each, in the smallest possible base. zstd
-    /// compresses bytes, so this suits it better than bit-packed codes. For random values out of 10,000, such as
-    /// measurements with two decimals, it needs 13.4 bits per code; codes packed into 14 bits look like random bytes to
-    /// it.
+    /// A sparse dictionary whose codes consist of two one-byte digits, in the smallest possible base. zstd works on
+    /// bytes, so it compresses these better than bit-packed codes. For random values out of 10,000, such as readings
+    /// with two decimals, it needs 13.4 bits per code, whereas codes packed into 14 bits look like random bytes.
     Digits,
 }
 
-/// The base of two digits of one byte each.
+/// The base of the two-digit codes of [`NumberEncoding::Digits`].
 #[derive(Debug, Clone, Copy)]
 struct DigitBase(u32);
 
@@ -56,7 +55,7 @@ impl DigitBase {
     }
 }
 
-/// The meaning of a number's bits, for the bounds of pages.
+/// How the bits of a number are interpreted when computing the bounds of pages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum NumberKind {
     Signed,
@@ -122,7 +121,7 @@ impl NumericColumn {
         }
     }
 
-    /// The different values, sorted by their bits; `None` if there are too many.
+    /// The distinct values, sorted by their bits; `None` if there are too many.
     #[must_use]
     pub fn distinct(&self) -> Option<&[i64]> {
         self.distinct
@@ -237,7 +236,7 @@ pub fn write(
     chunk.pages.close(column, chunk.index, statistics)
 }
 
-/// The next width at which codes do not cross the borders of bytes or half-bytes.
+/// The next width at which codes do not cross byte or nibble boundaries.
 fn aligned_width(width: usize) -> usize {
     match width {
         3 => 4,
@@ -253,7 +252,7 @@ struct DictionaryCodes {
     width: usize,
 }
 
-/// The packing of a page's values.
+/// The encoder for a page's values.
 enum PageEncoder {
     Delta(BitWidths),
     Dictionary(DictionaryCodes),
@@ -262,7 +261,7 @@ enum PageEncoder {
 struct ChunkWriter<'a> {
     numbers: &'a NumericColumn,
     pages: ChunkPageWriter,
-    /// One for each level to choose from; only one remains after the choice.
+    /// One compressor for each candidate level; after the first page, only the best one remains.
     compressors: Vec<Compressor<'static>>,
     nullable: bool,
     index: ColumnIndexBuilder,
@@ -365,7 +364,7 @@ impl ChunkWriter<'_> {
         Ok(compressed)
     }
 
-    /// Appends one bit per row, which tells whether it has a value.
+    /// Appends the definition levels: one bit per row, set if the row has a value.
     fn encode_levels(&self, rows: &Range<usize>, out: &mut Vec<u8>) {
         let levels: Vec<u32> = match &self.numbers.nulls {
             None => vec![1; rows.len()],

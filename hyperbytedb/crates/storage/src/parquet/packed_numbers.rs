@@ -1,4 +1,4 @@
-//! Integers as differences from the smallest one, with as few bytes each as the largest difference needs.
+//! Frame-of-reference packing: integers are stored as offsets from their minimum, in the narrowest type that fits.
 
 use std::ops::Range;
 

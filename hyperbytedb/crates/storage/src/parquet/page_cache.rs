@@ -10,12 +10,12 @@ use quick_cache::sync::{Cache, DefaultLifecycle};
 use super::PAGE_ROWS;
 use super::packed_numbers::PackedNumbers;
 
-/// Identifies a cache entry. `file` comes from [`super::dictionaries::DictionaryCache::allocate_file_id`].
+/// Identifies a cache entry. `file` comes from [`super::dictionary_cache::DictionaryCache::allocate_file_id`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum PageCacheKey {
     /// The page at an offset.
     Page { file: u64, offset: i64 },
-    /// Single rows of a column, by a 128-bit digest of their numbers.
+    /// Single rows of a column, by a 128-bit digest of their row numbers.
     Rows {
         file: u64,
         leaf: u32,

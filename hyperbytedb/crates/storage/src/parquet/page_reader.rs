@@ -19,7 +19,7 @@ pub enum PageError {
     Corrupt(&'static str),
 }
 
-/// Pages that are larger than this after decompression count as damaged.
+/// Pages that are larger than this after decompression count as corrupt.
 const MAX_PAGE_BYTES: usize = 1 << 28;
 /// Larger buffers are not kept for reuse.
 const MAX_POOLED_BYTES: usize = 1 << 20;
@@ -28,7 +28,7 @@ const MAX_POOL_SIZE: usize = 16;
 /// The maximum depth of nested structures in a header.
 const MAX_DEPTH: usize = 8;
 
-/// The layout of values.
+/// The encoding of a page's values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueEncoding {
     Plain,
@@ -96,7 +96,7 @@ impl PageHeader {
         self.kind == 2
     }
 
-    /// The layout of a data page's values; `None` if this is no data page of version 2, or has another layout.
+    /// The encoding of a data page's values; `None` if this is not a version 2 data page, or uses another encoding.
     #[must_use]
     pub fn value_encoding(&self) -> Option<ValueEncoding> {
         match (self.kind, self.encoding) {
@@ -114,7 +114,7 @@ const FALSE: u8 = 2;
 const INT: u8 = 5;
 const STRUCT: u8 = 12;
 
-/// Thrift's compact protocol, as far as page headers use it.
+/// A reader for the subset of Thrift's compact protocol that page headers use.
 struct ThriftReader<'a> {
     bytes: &'a [u8],
 }
@@ -255,7 +255,7 @@ impl PageBuffers {
     /// The values of a dictionary.
     ///
     /// # Errors
-    /// When the page is damaged.
+    /// When the page is corrupt.
     pub fn decode_dictionary(
         &mut self,
         header: &PageHeader,
@@ -268,10 +268,10 @@ impl PageBuffers {
         Ok(values)
     }
 
-    /// Tells which of the first `count` rows of a page have values; `None` if all have.
+    /// Decodes which of the first `count` rows of a page have values; `None` if the page has no nulls.
     ///
     /// # Errors
-    /// When the page is damaged.
+    /// When the page is corrupt.
     pub fn decode_levels(
         &mut self,
         header: &PageHeader,
@@ -291,7 +291,7 @@ impl PageBuffers {
     /// Appends the first `count` values of a page. Rows without a value are not among them.
     ///
     /// # Errors
-    /// When the page is damaged or has an unsupported layout.
+    /// When the page is corrupt or has an unsupported layout.
     pub fn decode_values(
         &mut self,
         header: &PageHeader,

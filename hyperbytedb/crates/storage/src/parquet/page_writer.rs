@@ -30,7 +30,7 @@ pub struct DataPage<'a> {
     pub rows: usize,
     pub nulls: usize,
     pub encoding: Encoding,
-    /// Tells which rows have a value; empty if all must have one.
+    /// The encoded definition levels, which mark the non-null rows; empty if the column is not nullable.
     pub levels: &'a [u8],
     pub plain: &'a [u8],
     /// `plain`, compressed.

@@ -1,5 +1,5 @@
-//! Tracks in which partitions a file of several partitions has rows, and in which its columns have values. A statement
-//! that asks for all fields of some days gets the fields with values in their shard groups.
+//! Tracks the partitions in which a multi-partition file has rows, and in which each column has values. A query for all
+//! fields of a time range needs this to return only the fields that have values in its shard groups.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,7 +57,7 @@ impl PartitionPresence {
         }
     }
 
-    /// The time spans with values, of columns without values in some partitions that have rows.
+    /// For each column that has no values in some non-empty partitions, the time spans in which it does have values.
     pub fn column_spans(&self) -> BTreeMap<ColumnId, Vec<(i64, i64)>> {
         let has_gaps = |partitions: &&BTreeSet<i64>| partitions.len() < self.partitions.len();
         let sparse_columns = self

@@ -48,7 +48,7 @@ pub struct RowRange {
     pub times: Option<(i64, i64)>,
 }
 
-/// The rows of some series (without a set, of all) whose times may be in the range (both ends included).
+/// The rows of the selected series (or of all) whose times may be in the range (both ends included).
 pub fn select_rows(
     footer: &Footer,
     time: (i64, i64),
@@ -93,7 +93,7 @@ pub fn select_series_rows(
     }
 }
 
-/// Skips the pages of a series whose times are outside of the range.
+/// Adds the pages of a series that overlap the time range.
 fn push_pages(
     footer: &Footer,
     span: SeriesSpan,
@@ -134,7 +134,7 @@ fn range_ends_at(last: &RowRange, series: SeriesId, row: u64) -> bool {
 /// Reads the selected rows whose times are in the range (both ends included).
 ///
 /// # Errors
-/// When the file is missing or damaged.
+/// When the file is missing or corrupt.
 pub fn read_rows(
     (path, file): (&Path, Arc<dyn ReadAt>),
     entry: &FileEntry,

@@ -32,7 +32,7 @@ pub fn begin<W: Write + Send>(
     Ok(writer.into_serialized_writer()?.0)
 }
 
-/// A schema in the forms of Arrow and of Parquet.
+/// The schema of a file in both its Arrow and its Parquet form.
 pub struct FileSchemas {
     pub arrow: SchemaRef,
     parquet: SchemaDescriptor,

@@ -1,6 +1,6 @@
 //! The positions of each series' rows in a file.
 //!
-//! The footer contains base64 of zstd of the following, for each series in the order of rows: the number of bytes
+//! The footer stores the following for each series in row order, as base64-encoded zstd: the number of bytes
 //! shared with the previous key (varint), the length of the remaining key (varint), the remaining key, the rows
 //! (varint), the difference of its first time from the previous series' first time (zigzag varint), and the difference
 //! of its last time from its first (varint).
@@ -114,7 +114,7 @@ impl SeriesList {
     }
 }
 
-/// The maximum decoded size, as a guard against damaged footers.
+/// The maximum decoded size, as a guard against corrupt footers.
 const MAX_DECODED_BYTES: usize = 1 << 30;
 /// The maximum size of all keys, as another guard: each key may repeat the previous one.
 const MAX_KEY_BYTES: usize = 1 << 34;
@@ -167,7 +167,7 @@ pub fn encode(ranges: &[SeriesRange]) -> std::io::Result<String> {
     encoder.finish()
 }
 
-/// Decodes the text of a footer; `None` if it is damaged.
+/// Decodes the text of a footer; `None` if it is corrupt.
 #[must_use]
 pub fn decode(text: &str) -> Option<SeriesList> {
     let bytes = decompress_text(text)?;
@@ -215,7 +215,7 @@ pub struct SeriesReader {
 }
 
 impl SeriesReader {
-    /// Reads up to the first series; `None` if the text is damaged.
+    /// Reads up to the first series; `None` if the text is corrupt.
     #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         let compressed = STANDARD.decode(text).ok()?;
@@ -236,7 +236,7 @@ impl SeriesReader {
         self.span.map(|span| (self.key.as_slice(), span))
     }
 
-    /// Moves on to the next series; `None` if the list is damaged.
+    /// Moves on to the next series; `None` if the list is corrupt.
     #[must_use]
     pub fn advance(&mut self) -> Option<()> {
         let first_row = self.span.map_or(0, |span| span.first_row + span.rows);
@@ -280,7 +280,7 @@ impl SeriesReader {
     }
 }
 
-/// The decompressed bytes of a footer's text; `None` if it is damaged.
+/// The decompressed bytes of a footer's text; `None` if it is corrupt.
 pub(super) fn decompress_text(text: &str) -> Option<Vec<u8>> {
     let compressed = STANDARD.decode(text).ok()?;
     // Older files do not contain the decompressed size.

@@ -13,7 +13,7 @@ use arrow_array::{Array, ArrayRef, ArrowPrimitiveType, BooleanArray, PrimitiveAr
 use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow_schema::DataType;
 
-/// A scratch file without a name that contains arrays.
+/// An anonymous scratch file that holds spilled arrays.
 pub struct SpillFile {
     file: File,
     end: u64,
@@ -25,12 +25,12 @@ pub struct SpillLocation {
     start: u64,
     data_type: DataType,
     rows: usize,
-    /// The sizes in bytes of its nulls, its values, and, for texts, the end offsets of the values.
+    /// The sizes in bytes of its null bitmap, its values and, for strings, its offsets.
     lengths: [usize; 3],
 }
 
 impl SpillFile {
-    /// Creates a spill in a file that nobody else uses and that disappears when it is closed.
+    /// Wraps a private temporary file that disappears when it is closed.
     #[must_use]
     pub fn new(file: File) -> Self {
         Self { file, end: 0 }
@@ -58,7 +58,7 @@ impl SpillFile {
                 (values, Some(Buffer::from_vec(offsets)))
             }
             other => {
-                let message = format!("no field has values of type {other}");
+                let message = format!("unsupported field type {other}");
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
             }
         };

@@ -1,5 +1,5 @@
-//! Writes a column of tags: the different values once, and for each row the index of its value. The rows of a series
-//! are adjacent, so that takes one index and a count; the library would look up the value of every row.
+//! Writes a dictionary-encoded tag column. The rows of a series are adjacent, so each series takes one index and a run
+//! length. The Parquet library would look up the value of every row instead.
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ use super::encoding::ZSTD_LEVEL;
 use super::hybrid;
 use super::page_writer::{ChunkPageWriter, DataPage, EncodedChunk};
 
-/// If many rows have values of their own, a dictionary saves nothing.
+/// The maximum size of a dictionary. If most values are unique, a dictionary saves nothing.
 const MAX_DICTIONARY_BYTES: usize = 1 << 20;
 /// Longer values are not stored as bounds, since they would make footers large.
 const MAX_BOUND_BYTES: usize = 64;

@@ -62,7 +62,7 @@ fn columns() -> Vec<ColumnDef> {
     TYPES.iter().enumerate().map(column).collect()
 }
 
-/// One column of each kind: a random walk, counters, few decimals, full floats, texts, flags, and noise with two
+/// One column of each kind: a random walk, counters, few decimals, full floats, strings, booleans, and noise with two
 /// decimals.
 fn values(column: usize, rows: usize, shape: DataShape, rng: &mut SplitMixRng) -> ArrayRef {
     let mut value = 50_i64;
@@ -304,7 +304,7 @@ proptest! {
         check_round_trip(&lengths, DataShape { seed, nulls, keep_versions });
     }
 
-    /// Reading a file with any damage returns rows or an error.
+    /// Reading an arbitrarily corrupted file returns rows or an error.
     #[test]
     fn reading_corrupt_file_never_panics(
         seed in any::<u64>(), fraction in 0.0..1.0_f64, byte in any::<u8>(), remove_bytes in any::<bool>(),
@@ -345,7 +345,7 @@ proptest! {
     }
 }
 
-/// A bucket that fails to answer one of the requests.
+/// A bucket that fails one of the requests.
 struct FlakyRemote {
     file: Vec<u8>,
     requests_until_failure: AtomicUsize,
@@ -361,7 +361,7 @@ impl RemoteStore for FlakyRemote {
     }
 }
 
-/// If the file counted as damaged, it would be quarantined.
+/// If the file counted as corrupt, it would be quarantined.
 #[test]
 fn failed_remote_read_is_not_corruption() {
     let mut succeeded = false;

@@ -27,7 +27,7 @@ const MIN_GROUP_ROWS: usize = 65_536;
 /// Consecutive rows of a file that are not written yet.
 #[derive(Default)]
 pub struct RowGroupBuffer {
-    /// The row of the file with which the group begins.
+    /// The first row of the group, numbered within the file.
     pub first_row: u64,
     pub rows: usize,
     /// The series with rows in the group; the last one may continue after it.

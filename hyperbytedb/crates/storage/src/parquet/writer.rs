@@ -44,7 +44,7 @@ pub struct FileSpec {
     pub group_rows: usize,
     /// The approximate memory that the columns of a row group may take, in bytes.
     pub group_bytes: usize,
-    /// Deletes with numbers up to this one were applied to the rows.
+    /// Deletes with sequence numbers up to this one were applied to the rows.
     pub clean_seq: u64,
     /// The length of a partition in nanoseconds, if the file may span several.
     pub partition_ns: Option<i64>,
@@ -106,13 +106,13 @@ pub struct FileContents<'a> {
     pub path: String,
     /// Sorted by (key of the series, time).
     pub rows: &'a Rows,
-    /// The columns to which the numbers in `rows` refer.
+    /// The column definitions, indexed by the column ids in `rows`.
     pub columns: &'a [ColumnDef],
     /// Returns the key of a series id.
     pub series_key: &'a dyn Fn(SeriesId) -> Vec<u8>,
     /// Whether to keep the version of each row, for rows that may be merged with others of any version.
     pub keep_versions: bool,
-    /// Deletes with numbers up to this one were applied to the rows.
+    /// Deletes with sequence numbers up to this one were applied to the rows.
     pub clean_seq: u64,
     /// The length of a partition in nanoseconds, if the file may span several.
     pub partition_ns: Option<i64>,
@@ -140,7 +140,7 @@ pub fn write_file(store: &LocalStore, contents: &FileContents<'_>) -> Result<Fil
         tags: tag_columns(keys, columns),
         keep_versions: contents.keep_versions,
         group_rows: ROW_GROUP_ROWS,
-        // The rows are in memory in any case.
+        // The rows are already in memory.
         group_bytes: usize::MAX,
         clean_seq: contents.clean_seq,
         partition_ns: contents.partition_ns,

@@ -1,4 +1,4 @@
-//! Finds out what a new type would do to the values of a field.
+//! Reports how a change of type would affect the values of a field.
 
 use points::{FieldType, TagSet};
 
@@ -10,7 +10,7 @@ use crate::rows::{ColumnId, Rows};
 
 /// The approximate number of rows that are read at once.
 const PART_ROWS: u64 = 1 << 16;
-/// The maximum number of examples, and of characters of each value.
+/// The maximum number of examples, and the maximum length of each in characters.
 const MAX_EXAMPLES: usize = 3;
 const MAX_EXAMPLE_CHARS: usize = 40;
 
@@ -21,7 +21,7 @@ pub struct CastReport {
     pub cast: u64,
     /// Of these: integers above 2^53 that become the nearest float.
     pub rounded: u64,
-    /// Of these: fractions that are cut off, and numbers other than 0 and 1 that become true.
+    /// Of these: fractions that are truncated, and numbers other than 0 and 1 that become true.
     pub changed: u64,
     /// Of these: values that the type cannot represent.
     pub hidden: u64,
@@ -35,7 +35,7 @@ pub struct LossyValue {
     pub tags: TagSet,
     /// Nanoseconds since 1970.
     pub time: i64,
-    /// Its beginning, as text.
+    /// The value as text, truncated to `MAX_EXAMPLE_CHARS` characters.
     pub value: String,
 }
 
@@ -43,7 +43,7 @@ impl CastReport {
     /// Adds the values of a field in a view, as they were written. `check` is called between reads.
     ///
     /// # Errors
-    /// When a file is missing or damaged, or `check` fails.
+    /// When a file is missing or corrupt, or `check` fails.
     pub fn add<E: From<StorageError>>(
         &mut self,
         mut view: ReadView,

@@ -27,12 +27,12 @@ impl ReadView {
         self.set_overlaps(remaining.collect());
     }
 
-    /// Finds out for all readers whether a point occurs twice in the overlaps. For a reader of all rows that takes less
-    /// time than merging them, since it reads no values. A view of only some series examines nothing. `check` is called
-    /// with the number of rows before they are read.
+    /// Checks whether the overlaps contain duplicate points, and caches the result for all readers. This is faster than
+    /// merging all rows, since it reads no values. Does nothing if the view is restricted to some series. `check` is
+    /// called with the number of rows before they are read.
     ///
     /// # Errors
-    /// When a file is missing or damaged, or `check` fails.
+    /// When a file is missing or corrupt, or `check` fails.
     pub fn examine_overlaps<E: From<StorageError>>(
         &self,
         check: impl Fn(u64) -> std::result::Result<(), E>,

@@ -1,4 +1,4 @@
-//! Rows of a file that are read at once.
+//! A part of a file: the rows that are read in one step.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 
-/// Tells which rows of a file have a value of a column.
+/// Whether none, some or all rows of a file have a value in a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ColumnPresence {
     /// The file lacks the column.
@@ -21,7 +21,7 @@ pub enum ColumnPresence {
     All,
 }
 
-/// Some rows of some series of a file.
+/// A selection of row ranges in one file.
 #[derive(Debug, Clone)]
 pub struct FilePart {
     pub(crate) file: Arc<FileHandle>,
@@ -61,8 +61,8 @@ impl FilePart {
         })
     }
 
-    /// The first `rows` rows of each series, or the last. The footer contains the time of a single one if all rows of
-    /// the series are in the time of the query.
+    /// The first or last `rows` rows of each series. The time of a single such row is known from the footer if the
+    /// whole series is within the query's time range.
     #[must_use]
     pub fn first_or_last_rows(&self, from_end: bool, rows: u64) -> FilePart {
         let mut ranges = Vec::new();
@@ -96,7 +96,7 @@ impl FilePart {
         self.with_ranges(selected.copied().collect())
     }
 
-    /// Returns true if all rows are in the time of the query, so that reading returns each of them.
+    /// Returns true if all rows are in the query's time range, so that reading returns each of them.
     #[must_use]
     pub fn is_within_time_range(&self) -> bool {
         self.ranges.iter().all(|range| range.times.is_some())
@@ -144,7 +144,7 @@ impl FilePart {
         }
     }
 
-    /// Separates the series that can be counted without reading them: all their rows are in the time of the query and
+    /// Separates the series that can be counted without reading them: all their rows are in the query's time range and
     /// in none of the `windows`. Returns these with their row counts, and the remaining rows.
     #[must_use]
     pub fn split_countable(
@@ -188,10 +188,10 @@ fn first_or_last_rows(range: &RowRange, from_end: bool, rows: u64) -> RowRange {
 }
 
 impl ReadView {
-    /// Rows of one file, unmerged, of the selected series and in the view's time. For times outside of the windows.
+    /// Reads the selected series of one file in the view's time range, without merging. Valid only outside the windows.
     ///
     /// # Errors
-    /// When the file is missing or damaged.
+    /// When the file is missing or corrupt.
     pub fn read_file(&self, file: &FileEntry, columns: &[ColumnId]) -> Result<Rows> {
         let (footer, ranges) = self.rows_in_file(file, self.time)?;
         self.read_ranges(file, &footer, &ranges, columns)
@@ -222,7 +222,7 @@ impl ReadView {
     /// read one by one.
     ///
     /// # Errors
-    /// When the file is missing or damaged.
+    /// When the file is missing or corrupt.
     pub fn file_parts(&self, file: &Arc<FileHandle>, max_rows: u64) -> Result<Vec<FilePart>> {
         let (_, ranges) = self.rows_in_file(file, self.time)?;
         let mut parts: Vec<FilePart> = Vec::new();
@@ -235,10 +235,10 @@ impl ReadView {
         Ok(parts)
     }
 
-    /// Rows of one part in the view's time, unmerged. For times outside of the windows.
+    /// Reads one part in the view's time range, without merging. Valid only outside the windows.
     ///
     /// # Errors
-    /// When the file is missing or damaged.
+    /// When the file is missing or corrupt.
     pub fn read_part(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
         let footer = self.data.footer(&part.file)?;
         self.read_ranges(&part.file, &footer, &part.ranges, columns)
@@ -258,17 +258,17 @@ impl ReadView {
         )
     }
 
-    /// Tells which rows of the part's file have a value of a column, as far as the footer shows.
+    /// Returns whether none, some or all rows of the part's file have a value in a column, according to the footer.
     ///
     /// # Errors
-    /// When the file is missing or damaged.
+    /// When the file is missing or corrupt.
     pub fn presence(&self, part: &FilePart, column: ColumnId) -> Result<ColumnPresence> {
         if self.needs_cast(&part.file, &[column]) {
             return Ok(ColumnPresence::Some);
         }
         let footer = self.data.footer(&part.file)?;
         let definition = &self.columns[column as usize];
-        // A tag may have taken the name in a file without the field.
+        // In a file without the field, a tag column may have the same name.
         let mut tags = part.file.tag_keys.iter();
         let is_field = footer.leaf(&definition.physical).is_some()
             && !tags.any(|key| part.file.tag_column(key) == definition.physical);

@@ -1,5 +1,5 @@
-//! Rows of some series from files that overlap in time with other sources. Each file is read once, and its rows are
-//! merged with those of other sources where they overlap.
+//! Reads overlapping files a few series at a time. Each file is read once, and its rows are merged with those of other
+//! sources where they overlap.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -22,7 +22,7 @@ const MAX_SERIES_ROWS: u64 = 1 << 20;
 /// The maximum number of parts that may read the same page for different series.
 const MAX_PARTS_PER_PAGE: u64 = 4;
 
-/// Some series of overlapping sources.
+/// A group of series that is read from overlapping sources and merged in one step.
 #[derive(Debug, Clone)]
 pub struct MergePart {
     files: Vec<FilePart>,
@@ -84,7 +84,7 @@ impl ReadView {
     /// Splits the rows that are read from files into parts of about `max_rows` rows.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn read_plan(&self, max_rows: u64) -> Result<ReadPlan> {
         let (groups, isolated_files) = self.overlap_groups();
         let mut plan = ReadPlan {
@@ -219,7 +219,7 @@ impl ReadView {
     /// The rows of a part in the view's time, each once: unchanged outside of the windows, and merged inside.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn read_merge_part(&self, part: &MergePart, columns: &[ColumnId]) -> Result<Vec<Rows>> {
         let requested = columns;
         let columns = &self.retyped.source_columns(requested);
@@ -262,7 +262,7 @@ impl ReadView {
             .collect())
     }
 
-    /// Keeps the rows, given in ranges of one series, that are in the view's time and in no window.
+    /// Keeps the rows that are in the view's time range but in no window. `rows` must be grouped by series.
     #[must_use]
     pub fn outside_windows(&self, rows: Rows) -> Rows {
         match ranges_within(&rows, &self.unmerged_ranges()).as_slice() {

@@ -21,7 +21,7 @@ pub fn source_overlaps(
     clip_and_join(overlaps(&sources), time)
 }
 
-/// The times in which a tombstone applies to a source, together with the `extra_windows` ones.
+/// The time ranges in which a tombstone applies to a source, joined with `extra_windows`.
 pub fn merge_windows<'a>(
     tombstones: impl Iterator<Item = &'a ResolvedTombstone>,
     files: &[Arc<FileHandle>],
@@ -31,7 +31,7 @@ pub fn merge_windows<'a>(
 ) -> Vec<(i64, i64)> {
     let mut windows: Vec<(i64, i64)> = extra_windows.collect();
     for resolved in tombstones {
-        // Readers leave out columns of fields that were dropped after everything in a file.
+        // Readers skip the whole column of a field that was dropped after the file was written, so it needs no merge.
         let drops_whole_column = |file: &FileHandle| {
             resolved.definition.fields().is_some()
                 && resolved.definition.hides_versions(file.versions())
@@ -74,7 +74,7 @@ fn overlaps(sources: &[(i64, i64)]) -> Vec<(i64, i64)> {
     windows
 }
 
-/// Sorted and disjoint ranges, at most [`MAX_WINDOWS`] of them.
+/// Joins windows into at most [`MAX_WINDOWS`] sorted, disjoint ranges.
 fn join(mut windows: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
     windows.sort_unstable();
     let mut joined: Vec<(i64, i64)> = Vec::new();

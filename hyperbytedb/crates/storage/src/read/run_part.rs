@@ -1,4 +1,4 @@
-//! Rows of a run in memory that are processed at once.
+//! A part of an in-memory run: the rows that are processed in one step.
 
 use std::ops::Range;
 
@@ -7,7 +7,7 @@ use crate::rows::{ColumnId, Rows, push_range};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 
-/// Some rows of some series of a run.
+/// A selection of row ranges in one run.
 #[derive(Debug, Clone)]
 pub struct RunPart {
     /// The whole run.
@@ -37,7 +37,7 @@ impl RunPart {
         ranges.flat_map(|range| self.run.by_series_in(range.clone()))
     }
 
-    /// The selected rows alone, with the given columns.
+    /// Returns only the selected rows, with the given columns.
     #[must_use]
     pub fn read(&self, columns: &[ColumnId]) -> Rows {
         self.run.rows.take_ranges(&self.ranges, Some(columns))
@@ -97,7 +97,7 @@ impl RunPart {
     }
 }
 
-/// Adds a range of one series of a run to the last of its parts, or starts a new part if that one has `max_rows` rows.
+/// Adds a row range of one series to the last part, or starts a new part if the last would exceed `max_rows` rows.
 pub(crate) fn push(parts: &mut Vec<RunPart>, run: &SortedRun, range: Range<usize>, max_rows: u64) {
     match parts.last_mut() {
         Some(part) if part.rows + range.len() as u64 <= max_rows => part.push(range),

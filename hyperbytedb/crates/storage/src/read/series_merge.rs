@@ -1,6 +1,5 @@
-//! Walks over the series of several sources in the order of their keys. For a few series at a time, it reads the rows
-//! from all sources and merges them. So sources of any size are merged in bounded memory, and in the order in which
-//! files are written.
+//! A streaming merge over the series of several sources, in key order. It reads and merges a few series at a time, so
+//! sources of any size are merged in bounded memory, and in the order in which files are written.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -27,7 +26,7 @@ mod tests;
 /// Returns the key of a series id.
 pub type SeriesKeyFn<'a> = &'a dyn Fn(SeriesId) -> Vec<u8>;
 
-/// Returns true if the series of a key is wanted.
+/// Returns true if the series with this key is selected.
 pub type KeyFilter<'a> = &'a dyn Fn(&[u8]) -> bool;
 
 /// The sources and options of a merge.
@@ -46,7 +45,7 @@ pub struct SeriesMergeSpec<'a> {
     pub time: (i64, i64),
     /// The approximate number of rows that are read at once.
     pub max_rows: u64,
-    /// The approximate memory for these rows in bytes. A few rows are read in any case.
+    /// The approximate memory for these rows in bytes. At least `MIN_BATCH_ROWS` rows fit, whatever this limit is.
     pub max_bytes: u64,
 }
 
@@ -89,7 +88,7 @@ enum MergeSource<'a> {
 enum FileSeries {
     /// In the order of the file's list.
     Sorted(Box<SeriesReader>),
-    /// In an old file with another order of series; the next one is last.
+    /// The series of an old, unsorted file, in descending key order, so that the next one can be popped.
     Buffered(Vec<(Vec<u8>, SeriesSpan)>),
 }
 
@@ -104,7 +103,7 @@ struct SourceSpan {
 struct SplitSeries {
     key: Vec<u8>,
     spans: Vec<SourceSpan>,
-    /// Slices of time with both ends included; the last one comes first.
+    /// The remaining time slices (both ends included) in descending order, so that the next one can be popped.
     slices: Vec<(i64, i64)>,
 }
 
@@ -112,7 +111,7 @@ impl<'a> SeriesMerger<'a> {
     /// Opens the sources.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn new(mut spec: SeriesMergeSpec<'a>) -> Result<Self> {
         let mut sources = Vec::with_capacity(spec.files.len() + spec.runs.len());
         for file in spec.files {
@@ -138,7 +137,7 @@ impl<'a> SeriesMerger<'a> {
     /// The next rows, or `None` at the end.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn next_batch(&mut self) -> Result<Option<MergedBatch>> {
         loop {
             let Some((keys, spans, time)) = self.plan_next_batch()? else {
@@ -208,8 +207,7 @@ impl<'a> SeriesMerger<'a> {
         spans.collect()
     }
 
-    /// Splits the times of a series along the bounds of its pages, into slices with about as many rows as are read at
-    /// once.
+    /// Splits the time range of a series at page boundaries, into slices of about `max_rows` rows.
     fn slices(&self, spans: &[SourceSpan]) -> Vec<(i64, i64)> {
         let mut pages: Vec<(i64, u64)> = Vec::new();
         for entry in spans {

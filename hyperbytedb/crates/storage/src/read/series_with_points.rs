@@ -20,7 +20,7 @@ use crate::series::tag_index::SeriesSet;
 use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, Tombstones};
 
-/// The number of rows, and their approximate bytes in memory, that are read at once where fields were dropped.
+/// The number of rows, and their approximate size in bytes, that are read at once from files with dropped fields.
 const BATCH_ROWS: u64 = 1 << 16;
 const BATCH_BYTES: u64 = 16 << 20;
 
@@ -40,7 +40,7 @@ impl PointSources<'_> {
     /// a series' times. The times themselves are read only if neither bound is a visible point in the range.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn series_with_points(&self, series: &SeriesSet) -> Result<SeriesSet> {
         let mut result = SeriesSet::new();
         for run in self.runs {
@@ -63,7 +63,7 @@ impl PointSources<'_> {
         min <= self.time.1 && max >= self.time.0
     }
 
-    /// Adds the wanted series that have a row in the time range.
+    /// Adds the candidate series that have a row in the time range.
     fn add_run(&self, run: &SortedRun, candidates: &SeriesSet, result: &mut SeriesSet) {
         // A few series are looked up; for many, it is faster to go through the run.
         let use_lookup = candidates.len() < run.rows.len() as u64 / 32;
@@ -108,7 +108,7 @@ impl PointSources<'_> {
         })
     }
 
-    /// Adds the wanted series of a file with a dropped field that have a value of another one.
+    /// For a file with a dropped field, adds the candidate series that have a value in another field.
     fn add_values(
         &self,
         file: &Arc<FileHandle>,
@@ -191,7 +191,7 @@ impl PointSources<'_> {
         Ok(())
     }
 
-    /// Adds the series of a file whose first or last row decides, and returns those whose rows must be read.
+    /// Adds the series whose first or last row in a file is visible, and returns those whose rows must be read.
     fn add_ranges(
         &self,
         file: &FileHandle,

@@ -33,9 +33,9 @@ const MERGE_ROWS: u64 = 500_000;
 #[derive(Clone)]
 pub struct ReadView {
     pub table: Arc<Table>,
-    /// All columns of the measurement, by number.
+    /// All columns of the measurement, indexed by id.
     pub columns: Vec<ColumnDef>,
-    /// The numbers of the columns, sorted by name and type when first needed.
+    /// The column ids, sorted by name and type when first needed.
     columns_by_name: Arc<OnceLock<Vec<ColumnId>>>,
     dropped_columns: BTreeSet<ColumnId>,
     pub(crate) retyped: MultiTypeFields,
@@ -44,8 +44,8 @@ pub struct ReadView {
     pub time: (i64, i64),
     pub files: Vec<Arc<FileHandle>>,
     pub runs: Vec<SortedRun>,
-    /// Sorted and disjoint. Within these windows rows must come from [`ReadView::merged_rows`], outside of them from files
-    /// and runs directly.
+    /// The merge windows, sorted and disjoint. Rows inside them must come from [`ReadView::merged_rows`]; rows outside
+    /// are read directly from files and runs.
     pub windows: Vec<(i64, i64)>,
     /// The part of the windows that is due to overlapping sources.
     pub(crate) overlaps: Vec<(i64, i64)>,
@@ -154,7 +154,7 @@ impl ReadView {
             .map(move |slice| self.merge_slice(slice, columns))
     }
 
-    /// Splits a window so that no slice has too many rows, as far as the sources' bounds tell.
+    /// Splits a window so that no slice has too many rows, as estimated from the sources' bounds.
     fn split_window(&self, window: (i64, i64)) -> Vec<(i64, i64)> {
         let (bounds, rows) = self.extent(window);
         bounds.map_or(Vec::new(), |bounds| {
@@ -162,7 +162,7 @@ impl ReadView {
         })
     }
 
-    /// The range of time in which a window has rows, and their number, as far as the sources' bounds tell.
+    /// The time range in which a window has rows, and their number, as estimated from the sources' bounds.
     pub(crate) fn extent(&self, window: (i64, i64)) -> (Option<(i64, i64)>, u64) {
         let files = self
             .files
@@ -187,7 +187,7 @@ impl ReadView {
         ((low <= high).then_some((low, high)), rows)
     }
 
-    /// The approximate number of rows of all series in the view, as far as the sources' bounds tell.
+    /// The number of rows of all series in the view, as estimated from the sources' bounds.
     #[must_use]
     pub fn estimated_rows(&self) -> u64 {
         self.extent(self.time).1
@@ -203,7 +203,7 @@ impl ReadView {
     /// The merged rows of one slice.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn merge_slice(&self, slice: (i64, i64), columns: &[ColumnId]) -> Result<Rows> {
         let requested = columns;
         let columns = &self.retyped.source_columns(requested);
@@ -268,7 +268,7 @@ impl ReadView {
         Ok((footer, rows))
     }
 
-    /// The given columns that a file has, with their names in it. Those of fields that were dropped later are left out.
+    /// The given columns that a file contains, with their physical names. Skips fields dropped after it was written.
     pub(crate) fn file_projection(
         &self,
         file: &FileEntry,
@@ -294,7 +294,7 @@ impl ReadView {
     /// The approximate number of rows that the selected series have in a file.
     ///
     /// # Errors
-    /// When the file is missing or damaged.
+    /// When the file is missing or corrupt.
     pub fn selected_rows(&self, file: &FileEntry) -> Result<u64> {
         if self.selection.is_none() {
             return Ok(file.rows);
@@ -306,7 +306,7 @@ impl ReadView {
     /// The series that have a point in the view.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn series_with_points(&self, series: &SeriesSet) -> Result<SeriesSet> {
         let sources = PointSources {
             table: &self.table,
@@ -357,7 +357,7 @@ impl ReadView {
         self.windows = self.find_windows(columns);
     }
 
-    /// Returns true if a file has values of some columns in another type, or in several.
+    /// Returns true if a file stores one of the columns in a type other than the declared one, or in several types.
     pub(crate) fn needs_cast(&self, file: &FileEntry, columns: &[ColumnId]) -> bool {
         if self.retyped.is_empty() {
             return false;
@@ -368,8 +368,8 @@ impl ReadView {
             || self.retyped.has_competing_columns(is_present)
     }
 
-    /// The times in which sources overlap, a tombstone hides points of the selected series, or values need a cast: all
-    /// in memory, which is otherwise read in place, and those of `cast_in_files`.
+    /// The time ranges in which sources overlap, a tombstone hides points of the selected series, or values need a
+    /// cast. Casts count for all columns of runs, but in files only for the columns `cast_in_files`.
     fn find_windows(&self, cast_in_files: &[ColumnId]) -> Vec<(i64, i64)> {
         let selection = self.selection.as_ref();
         let is_selected =
@@ -486,7 +486,7 @@ impl ReadView {
         }
     }
 
-    /// The positions of these rows; `None` if these are all rows.
+    /// The row ranges of the selected series within a time range; `None` if they cover the whole run.
     fn run_row_ranges(&self, run: &SortedRun, time: (i64, i64)) -> Option<Vec<Range<usize>>> {
         let is_contained = time.0 <= run.min_time && run.max_time <= time.1;
         if is_contained && self.selection.is_none() {

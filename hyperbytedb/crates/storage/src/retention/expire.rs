@@ -33,8 +33,8 @@ pub(crate) struct ExpiryOutcome {
     pub next_expiry_ns: Option<i64>,
 }
 
-/// Removes such files of all tables, and returns the first error: a corrupt file does not stop the removal in other
-/// tables.
+/// Removes the files in `scope` from all tables, and returns the first error. A corrupt file does not stop the removal
+/// in other tables.
 pub(crate) fn expire(state: &EngineState, scope: RemovalScope) -> (ExpiryOutcome, Result<()>) {
     let _running = state.retention.running.lock();
     if state.compaction.is_halted() {
@@ -43,8 +43,8 @@ pub(crate) fn expire(state: &EngineState, scope: RemovalScope) -> (ExpiryOutcome
         return (ExpiryOutcome::default(), Err(error));
     }
     let tables = state.tables();
-    // While these are held, the files stay on disk and in the catalog as garbage. A start that finds such records also
-    // searches for series without points.
+    // While these handles are held, the files stay on disk and are listed as garbage in the catalog. If startup finds
+    // such records, it also searches for series without points.
     let (expired, _files) = match remove_files(state, &tables, scope) {
         Ok(removed) => removed,
         Err(error) => return (ExpiryOutcome::default(), Err(error)),

@@ -10,7 +10,7 @@ use crate::state::EngineState;
 const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Removes files when they expire, after a policy was changed or a delete has hidden all their points, and at
-/// intervals, until told to stop.
+/// intervals, until it is stopped.
 pub(crate) fn retention_loop(state: &EngineState) {
     let signal = &state.retention.signal;
     let scope = if state.config.retention.enabled {
@@ -21,7 +21,7 @@ pub(crate) fn retention_loop(state: &EngineState) {
     while !signal.is_stopped() {
         let calls = signal.generation();
         let interval = state.config.retention.interval;
-        // Also without anything to expire: the next start needs a recent reference.
+        // Runs even if nothing can expire, because the next start needs a recent clock reading to compare with.
         state.check_clock();
         let (expired, outcome) = expire(state, scope);
         if let Err(error) = outcome {

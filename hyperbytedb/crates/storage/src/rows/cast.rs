@@ -30,9 +30,9 @@ pub enum CastEffect {
     Exact,
     /// An integer above 2^53 becomes the nearest float.
     Rounded,
-    /// A fraction is cut off, or a number other than 0 and 1 becomes true.
+    /// A fraction is truncated, or a number other than 0 and 1 becomes true.
     Changed,
-    /// The type has no such value, so the field is absent there.
+    /// The type cannot represent the value, so it becomes null.
     Hidden,
 }
 
@@ -104,7 +104,7 @@ impl<'a> Scalar<'a> {
         }
     }
 
-    /// The number that the value stands for; a text without one stays as it is.
+    /// Converts the value to a number; a non-numeric string is returned unchanged.
     fn to_number(self) -> Self {
         let text = match self {
             Self::Text(text) => text.trim(),

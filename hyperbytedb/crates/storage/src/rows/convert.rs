@@ -1,4 +1,4 @@
-//! Values of a field that was written with different types, as one column.
+//! Combines the values of a field that was written in different types into one column.
 
 use std::sync::Arc;
 

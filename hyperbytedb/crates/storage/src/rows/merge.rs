@@ -3,7 +3,7 @@
 //! For each (series, time, field) the value with the highest version wins; a tombstone hides every value in its range
 //! with a lower version. A merge keeps everything that later merges need: a row has the highest version of its values,
 //! and a value that is older than its row keeps its own. Merging is therefore commutative, associative and idempotent.
-//! Of values with the same version the larger one wins, compared by bits, so that the order of sources does not matter:
+//! If versions are equal, the larger value wins, compared by bits, so that the order of sources does not matter:
 //! two nodes that issued the same version still converge. Rows without a version (of one batch that writes a point
 //! twice) are ordered by their position: the later one wins.
 
@@ -45,8 +45,7 @@ impl TombstoneFilter for NoTombstones {
 
 /// The options of a merge.
 pub struct MergeOptions<'a> {
-    /// The position of each series in the order of the result, by series number. If absent, series are ordered by
-    /// number.
+    /// The position of each series in the result, indexed by series id. If absent, series are ordered by id.
     pub ranks: Option<&'a [u32]>,
     /// Only these columns (sorted); all if absent.
     pub columns: Option<&'a [ColumnId]>,

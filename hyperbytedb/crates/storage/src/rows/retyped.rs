@@ -2,8 +2,8 @@
 //! cannot see that one has overwritten another. That is decided here, after the merge.
 //!
 //! If the field has a declared type, readers get the latest value of each point in that type. Casts are never stored.
-//! Nodes therefore compare the same values whenever they learn of the type, and altering it back brings the original
-//! values back. Without a declared type, each latest value stays in its own column.
+//! Nodes therefore compare the same values no matter when they learn of the type, and altering it back restores the
+//! original values. Without a declared type, each latest value stays in its own column.
 
 use std::borrow::Cow;
 
@@ -54,8 +54,8 @@ fn replace(rows: &mut Rows, old: &[ColumnId], new: impl IntoIterator<Item = Colu
 }
 
 impl MixedField {
-    /// Removes values that a later one of another type has overwritten. Values of equal versions all stay: files without
-    /// row versions may hold such pairs, and nothing tells which is the later one.
+    /// Removes values that a later one of another type has overwritten. Values with equal versions are all kept: files
+    /// without row versions may hold such pairs, and it is unknown which is newer.
     fn remove_overwritten(&self, rows: &mut Rows) {
         let columns: Vec<&Column> = self.0.iter().filter_map(|id| rows.column(*id)).collect();
         if columns.len() < 2 {
@@ -91,7 +91,7 @@ impl RetypedField {
         }
         let winner = |row: usize| {
             let present = columns.iter().filter(|column| column.values.is_valid(row));
-            // Of equal versions the first type wins.
+            // If versions are equal, the first type wins.
             present
                 .rev()
                 .max_by_key(|column| rows.value_version(column, row))
@@ -135,7 +135,7 @@ impl MultiTypeFields {
         fields.flatten().copied().collect()
     }
 
-    /// The stored columns that decide the values of some columns.
+    /// The stored columns needed to compute the given columns.
     #[must_use]
     pub fn source_columns<'a>(&self, columns: &'a [ColumnId]) -> Cow<'a, [ColumnId]> {
         let mut sources = self.competing_columns(columns);
@@ -148,7 +148,7 @@ impl MultiTypeFields {
         Cow::Owned(sources)
     }
 
-    /// Turns rows with the [sources](Self::source_columns) of some columns into rows with these columns.
+    /// Converts rows that hold the [sources](Self::source_columns) of `columns` into rows that hold `columns`.
     #[must_use]
     pub fn resolve(&self, rows: Rows, columns: &[ColumnId]) -> Rows {
         let mut rows = self.cast(rows);
@@ -181,8 +181,8 @@ impl MultiTypeFields {
         rows
     }
 
-    /// Removes overwritten values before rows go into a file without versions, where nothing would tell them from the
-    /// later ones.
+    /// Removes overwritten values before rows are written to a file without versions, where they could not be
+    /// distinguished from the newer values.
     pub fn remove_overwritten(&self, rows: &mut Rows) {
         for field in &self.declared {
             let mut latest = field.latest_columns(rows);

@@ -35,7 +35,7 @@ pub struct ValuePattern {
     prefixes: Option<Vec<String>>,
 }
 
-/// Up to this number of series, testing each one is faster than going through the values of a tag.
+/// Up to this number of series, testing each one is faster than scanning the values of a tag.
 const MAX_SERIES_TO_TEST: u64 = if cfg!(test) { 4 } else { 256 };
 
 impl ValuePattern {
@@ -93,7 +93,7 @@ fn literal_prefixes(pattern: &str) -> Option<Vec<String>> {
         .map(|literal| String::from_utf8(literal.as_bytes().to_vec()).ok())
         .collect::<Option<Vec<String>>>()?;
     prefixes.sort();
-    // In sorted order, a prefix stands directly before the texts that it begins.
+    // In sorted order, a prefix comes directly before the strings that start with it.
     prefixes.dedup_by(|next, previous| next.starts_with(previous.as_str()));
     let has_empty_prefix = prefixes.iter().any(String::is_empty);
     (!has_empty_prefix).then_some(prefixes)
@@ -116,7 +116,7 @@ impl SeriesFilter {
         if positive { self } else { self.negated() }
     }
 
-    /// Returns true if a series with these tags matches. `value` returns the value of a tag, empty if it is missing.
+    /// Returns true if a series with these tags matches. `tag_value` returns an empty string for a missing tag.
     pub fn matches<'v>(&self, value: &dyn Fn(&str) -> &'v str) -> bool {
         match self {
             SeriesFilter::Const(result) => *result,

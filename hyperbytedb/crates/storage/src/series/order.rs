@@ -10,7 +10,7 @@ use crate::series::{SeriesId, SeriesIndex};
 const MAX_DIRECT_SORT: u64 = if cfg!(test) { 4 } else { 1024 };
 
 impl SeriesIndex {
-    /// Calls `visit` for each series of a set in the order of keys, until it returns false; then returns false, too.
+    /// Calls `visit` for each series of a set in key order. Stops and returns false as soon as `visit` does.
     pub fn visit_sorted(
         &self,
         series: &SeriesSet,
@@ -58,7 +58,7 @@ impl SeriesIndex {
         values: &TagValues,
         visit: &mut dyn FnMut(SeriesId) -> bool,
     ) -> bool {
-        // For few series, going through very many values takes longer than comparing keys.
+        // With few series and many values, comparing keys is faster than scanning the values.
         if series.len() < values.len() as u64 / 16 {
             return self.sort_and_visit(series, visit);
         }
@@ -116,7 +116,7 @@ impl SeriesIndex {
         self.index().values(key).map_or(0, TagValues::len)
     }
 
-    /// The wanted tag keys that a series of the set has (without a set, all wanted ones), sorted.
+    /// The sorted tag keys that pass `filter` and, if a set is given, occur in one of its series.
     pub fn tag_keys(
         &self,
         series: Option<&SeriesSet>,

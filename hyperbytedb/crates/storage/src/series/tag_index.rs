@@ -9,7 +9,7 @@ use roaring::RoaringBitmap;
 
 use crate::series::{SeriesId, tag_pairs};
 
-/// A set of series of one measurement, by number.
+/// A set of series ids of one measurement.
 pub type SeriesSet = RoaringBitmap;
 
 /// Up to this number of series, a value keeps a plain list; above it, a compressed set.
@@ -24,14 +24,13 @@ pub struct TagIndex {
 /// The values of one tag key.
 #[derive(Debug, Clone, Default)]
 pub struct TagValues {
-    /// Short values lie in the tree itself: comparing them follows no pointer, and they need no allocation of their
-    /// own.
+    /// Short values are stored inline in the tree, so they need no allocation and no pointer chasing to compare.
     values: BTreeMap<CompactString, Postings>,
     /// All series with any of the values.
     series: SeriesSet,
 }
 
-/// The series of one value. Most values of a tag that identifies series have a single one, which needs no allocation.
+/// The series with one tag value. Values of high-cardinality tags mostly have one series, which needs no allocation.
 #[derive(Debug, Clone)]
 pub enum Postings {
     One(SeriesId),

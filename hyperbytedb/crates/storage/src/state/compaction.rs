@@ -9,17 +9,16 @@ use parking_lot::{Condvar, Mutex};
 use crate::catalog::record::TableName;
 use crate::worker::WorkerSignal;
 
-/// The time for which an unreadable file is excluded from compaction.
+/// How long an unreadable file is excluded from compaction.
 const CORRUPT_FILE_BACKOFF: Duration = Duration::from_secs(3600);
-/// The time for which a table is skipped after a failed compaction. It doubles with each failure, up to the second
-/// value.
+/// The minimum and maximum time for which a table is skipped after a failed compaction. It doubles with each failure.
 const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(3600));
 
 /// The running, waiting and postponed compactions.
 #[derive(Default)]
 pub(crate) struct CompactionState {
     pub signal: WorkerSignal,
-    /// No compaction runs before the next start.
+    /// If set, no compaction runs until the next restart.
     halted: AtomicBool,
     active: Mutex<ActiveCompactions>,
     released: Condvar,

@@ -1,4 +1,4 @@
-//! Deletes whose series without points are still in the index.
+//! The queue of deletes that await index cleanup: the removal of series that have no points left.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -45,8 +45,8 @@ impl DeleteQueue {
         }
     }
 
-    /// Schedules the index cleanup of a delete, and waits for it for a limited time: with few series it is complete
-    /// before anybody can query them.
+    /// Schedules the index cleanup of a delete and waits for it, up to `timeout`. With few series, the cleanup finishes
+    /// before the next query.
     ///
     /// # Errors
     /// When a file is corrupt or the catalog cannot be written.
@@ -70,7 +70,7 @@ impl DeleteQueue {
             ticket,
             reply,
         };
-        // Without the thread the engine is stopping, and the next start does the cleanup.
+        // If the thread has exited, the engine is stopping; the cleanup then runs at the next startup.
         let _stopped = self.queue.send(Some(delete));
         outcome.recv_timeout(timeout).unwrap_or(Ok(()))
     }
@@ -89,7 +89,7 @@ impl DeleteQueue {
     pub fn complete(&self, delete: PendingDelete, outcome: Result<()>) {
         self.pending.lock().remove(&delete.ticket);
         self.completed.notify_all();
-        // If the caller no longer waits, an error is in the log.
+        // The caller may have stopped waiting; any error has been logged.
         let _ignored = delete.reply.send(outcome);
     }
 

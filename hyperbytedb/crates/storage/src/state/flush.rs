@@ -1,4 +1,4 @@
-//! The state that writers, the flush and its thread share.
+//! The state shared by writers and the flush thread.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Instant;
@@ -12,17 +12,17 @@ pub(crate) struct FlushRequest {
     pub stop: bool,
 }
 
-/// The points in memory, and the flushes that write them into files.
+/// Tracks unflushed points and the progress of flushes.
 #[derive(Default)]
 pub(crate) struct FlushState {
     /// Held during a whole flush; two never run at once.
     pub running: Mutex<()>,
     pub unflushed_bytes: AtomicUsize,
-    /// The arrival of the oldest unflushed point.
+    /// When the oldest unflushed point arrived.
     pub oldest_unflushed: Mutex<Option<Instant>>,
     pub request: Mutex<FlushRequest>,
     pub wakeup: Condvar,
-    /// The last time a delete asked for a flush.
+    /// The last time a delete requested a flush.
     pub last_for_delete: Mutex<Option<Instant>>,
     /// Woken after each flush.
     pub done: tokio::sync::Notify,

@@ -1,4 +1,4 @@
-//! The state of data files beyond their content.
+//! Bookkeeping for data files.
 
 use std::sync::atomic::AtomicU64;
 
@@ -9,9 +9,9 @@ use crate::files::PurgeQueue;
 
 /// File ids, digests, and files that await removal.
 pub(crate) struct FileInventory {
-    /// The number of the last file.
+    /// The last file id that was assigned.
     pub last_id: AtomicU64,
-    /// The number of the last tombstone.
+    /// The last tombstone sequence number that was assigned.
     pub last_tombstone: AtomicU64,
     /// Files that are to be removed.
     pub purge: PurgeQueue,

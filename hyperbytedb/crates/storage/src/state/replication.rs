@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use crate::config::ReplicationConfig;
 use crate::wal::{EntryRing, Watermarks};
 
-/// The WAL entries that a node of a cluster offers to the others.
+/// The WAL entries that a cluster node replicates to its peers.
 pub(crate) struct ReplicationSource {
     pub config: ReplicationConfig,
     pub ring: Mutex<EntryRing>,
@@ -25,14 +25,14 @@ impl ReplicationSource {
     }
 }
 
-/// The state of the exchange with other nodes.
+/// The state of replication to and from peers.
 pub(crate) struct ReplicationState {
     /// The entries for other nodes; `None` on a node without a cluster.
     pub source: Option<ReplicationSource>,
-    /// The positions up to which the WALs of other nodes have been applied here. Changed under the lock of the
-    /// positions.
+    /// The positions up to which the WALs of other nodes have been applied here. Changed only under the `positions`
+    /// lock.
     pub watermarks: Mutex<Watermarks>,
-    /// True if this node started empty in a cluster that had data, and is not complete yet.
+    /// True if this node started empty in a cluster that had data, and its initial sync is not finished.
     pub syncing: AtomicBool,
 }
 

@@ -1,4 +1,4 @@
-//! The state of expiry, and the only way to get a time by which data may be removed.
+//! The state of retention enforcement. It is the only source of the time used to expire data.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -13,7 +13,7 @@ use crate::worker::WorkerSignal;
 #[derive(Default)]
 pub(crate) struct RetentionState {
     pub signal: WorkerSignal,
-    /// Held during each search through all files.
+    /// Held during each retention pass over all files.
     pub running: Mutex<()>,
     clock: Mutex<ClockMonitor>,
     is_suspended: AtomicBool,
@@ -34,8 +34,8 @@ impl RetentionState {
 }
 
 impl EngineState {
-    /// Loads what is known about the clock, and checks it before the first write. Catalogs of earlier versions and
-    /// restored ones have no record; the time of the newest write takes its place.
+    /// Loads the clock record and checks the clock before the first write. Catalogs of earlier versions and restored
+    /// catalogs have no record; the time of the newest write is used instead.
     pub fn resume_clock(&self) -> Result<()> {
         let stored = self.catalog.clock()?;
         let record = stored.unwrap_or_else(|| {
@@ -67,14 +67,14 @@ impl EngineState {
         self.check_clock_locked(&mut self.retention.clock.lock());
     }
 
-    /// Accepts the current time of the wall clock as right.
+    /// Accepts the current time of the wall clock as correct.
     pub fn confirm_clock(&self) {
         let mut clock = self.retention.clock.lock();
         clock.trust.confirm(self.read_clocks());
         self.check_clock_locked(&mut clock);
     }
 
-    /// The time by which data may be expired, in nanoseconds since 1970; `None` while the clock is suspect.
+    /// The current time for expiring data, in nanoseconds since 1970; `None` while the clock is suspect.
     pub fn expiry_time_ns(&self) -> Option<i64> {
         let mut clock = self.retention.clock.lock();
         let trusted_ns = self.check_clock_locked(&mut clock);
@@ -108,7 +108,7 @@ impl EngineState {
             let mut changes = CatalogTransaction::default();
             changes.clock(&record);
             // A node with a full disk must still start and expire files. It keeps the older reference on disk, and
-            // tries again when the record has moved on.
+            // tries again when the record changes again.
             if let Err(error) = self.catalog.commit(changes) {
                 tracing::warn!(%error, "cannot store the state of the wall clock");
             }

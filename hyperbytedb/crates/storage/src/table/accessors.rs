@@ -1,5 +1,4 @@
-//! Queries of a table's properties from outside of the crate. Each method takes the table's lock itself and releases it
-//! on return.
+//! Public accessors of a table. Each method takes the table's lock and releases it on return.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
 use crate::table::Table;
 
-/// The maximum number of shard groups that a file may cover without a gap; most files cover about a day.
+/// The maximum number of shard groups listed for one contiguous time span of a file; most files cover about a day.
 const MAX_GROUPS_PER_SPAN: usize = 10_000;
 
 impl Table {
@@ -52,7 +51,7 @@ impl Table {
         self.read().series.key(id).to_vec()
     }
 
-    /// The first series in the order of their keys, out of `series` or out of all.
+    /// The first `limit` series in key order, taken from `series` or, if that is `None`, from all series.
     #[must_use]
     pub fn first_series(&self, series: Option<&SeriesSet>, limit: usize) -> Vec<SeriesId> {
         let mut ids = Vec::new();
@@ -93,7 +92,7 @@ impl Table {
         self.read().series.visit_values(key, series, visit);
     }
 
-    /// All fields, sorted. A field with several types has the one in which it is read.
+    /// All fields, sorted. A field with several types is listed with the type in which it is read.
     #[must_use]
     pub fn fields(&self) -> Vec<(String, FieldType)> {
         self.read().resolved_fields()
@@ -113,13 +112,13 @@ impl Table {
         types
     }
 
-    /// The types of fields other than those of [`Table::fields`].
+    /// The additional types of multi-type fields, which [`Table::fields`] does not list.
     #[must_use]
     pub fn other_types(&self) -> Vec<(String, FieldType)> {
         self.read().other_types()
     }
 
-    /// The fields that may have a value in a range of time (both ends included), each with the type in which it is read
+    /// The fields that may have a value in a time range (both ends included), each with the type in which it is read
     /// there; sorted.
     #[must_use]
     pub fn fields_in(&self, time: (i64, i64)) -> Vec<(String, FieldType)> {
@@ -161,8 +160,8 @@ impl Table {
         starts
     }
 
-    /// The earliest time from `time` on at which there may be a point. It can lie within a file that spans a gap, but
-    /// never after the first point.
+    /// A lower bound for the time of the first point at or after `time`. It is too early if it falls into a gap within
+    /// a file.
     #[must_use]
     pub fn next_time(&self, time: i64) -> Option<i64> {
         let inner = self.read();

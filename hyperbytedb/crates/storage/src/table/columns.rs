@@ -1,7 +1,7 @@
 //! The columns of a measurement: one for each type in which a field was written.
 //!
-//! A column whose field was dropped stays, since files and memory may still have its hidden values. Until another write
-//! uses it, it is not listed, and its type does not count.
+//! The column of a dropped field remains, since files and the memtable may still hold its hidden values. Until it is
+//! written again, it is not listed and its type is ignored.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -68,8 +68,8 @@ impl TableInner {
         id
     }
 
-    /// Drops the columns of a delete's fields, except those with a later value. `older` lists columns with the numbers
-    /// of files that have no later value of them, although they have later values of other fields.
+    /// Drops the columns of a delete's fields, except those with a later value. `older` lists (column, file id) pairs
+    /// where the file has later values only in other columns.
     pub(crate) fn drop_columns(
         &mut self,
         tombstone: &DatabaseTombstone,
@@ -133,7 +133,7 @@ impl TableInner {
         })
     }
 
-    /// The columns for the catalog: without dropped ones that are neither in memory nor in a file.
+    /// The columns to record in the catalog. Omits dropped columns that are neither in memory nor in a file.
     #[must_use]
     pub fn recorded_columns(&self) -> Vec<ColumnDef> {
         let is_stored = |id: ColumnId, physical: &str| {
@@ -172,7 +172,7 @@ impl TableInner {
         if name.contains("::") {
             return self.columns.iter().any(has_name);
         }
-        // Any other physical name is that of its field.
+        // Any other physical name equals the name of its field.
         let mut candidates = self.field_columns(name).iter().chain(&self.dropped_columns);
         candidates.any(|id| has_name(&self.columns[*id as usize]))
     }
@@ -197,7 +197,7 @@ impl TableInner {
     }
 
     /// The columns for a reader, and the fields that have several of them. A declared type that was never
-    /// written gets a column behind the stored ones.
+    /// written gets a column after the stored ones.
     #[must_use]
     pub fn read_columns(&self) -> (Vec<ColumnDef>, MultiTypeFields) {
         let (mut columns, mut retyped) = (self.columns.clone(), MultiTypeFields::default());
@@ -231,8 +231,8 @@ impl TableInner {
         (columns, retyped)
     }
 
-    /// The type in which a field with several types is read: the first in the order float, integer, unsigned, string,
-    /// boolean (InfluxDB across shards).
+    /// All fields with the type in which they are read. Of several types, the first in the order float, integer,
+    /// unsigned, string, boolean wins, as in InfluxDB across shards.
     #[must_use]
     pub fn resolved_fields(&self) -> Vec<(String, FieldType)> {
         let mut fields: Vec<(String, FieldType)> = self
@@ -249,7 +249,7 @@ impl TableInner {
         fields
     }
 
-    /// The types of fields other than the one in which they are read.
+    /// The additional types of multi-type fields: all but the type in which each is read.
     #[must_use]
     pub fn other_types(&self) -> Vec<(String, FieldType)> {
         let multi_type_fields = self
@@ -268,7 +268,7 @@ impl TableInner {
         others.collect()
     }
 
-    /// Returns true if memory or a file may have a value of a column in a range of time (both ends included).
+    /// Returns true if memory or a file may have a value of a column in a time range (both ends included).
     #[must_use]
     pub fn has_values(&self, column: ColumnId, time: (i64, i64)) -> bool {
         let ColumnDef { name, physical, .. } = &self.columns[column as usize];
@@ -281,7 +281,7 @@ impl TableInner {
             || runs.any(|run| run.has_values(column, time) && !is_dropped(run.versions()))
     }
 
-    /// The columns that may have a value in a range of time (both ends included).
+    /// The columns that may have a value in a time range (both ends included).
     #[must_use]
     pub fn columns_within(&self, time: (i64, i64)) -> Vec<&ColumnDef> {
         let files = self.files.iter().filter(|file| file.has_rows(time));

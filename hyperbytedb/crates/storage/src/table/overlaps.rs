@@ -1,21 +1,21 @@
-//! Remembers whether sources that overlap in time have a point in common. Sources never change, so a result holds as
+//! Caches whether sources that overlap in time have a point in common. Sources never change, so a result holds as
 //! long as they exist.
 
 use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 
-/// The number of results that a table keeps: those of a few views.
+/// The number of results cached per table: enough for a few read views.
 const MAX_ENTRIES: usize = 64;
 
-/// A file or a run, by a number that is never reused.
+/// Identifies a file or a run. Ids are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SourceId {
     File(u64),
     Run(u64),
 }
 
-/// A range of time (both ends included) with all sources that have rows in it.
+/// A time range (both ends included) with all sources that have rows in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Overlap {
     pub time: (i64, i64),

@@ -1,6 +1,6 @@
 //! The schema: databases with their tables and deletes, and users.
 //!
-//! Public methods take the names that users know. Those for tombstones, and those that say so, take stored names (see
+//! Public methods take user-visible names. The tombstone methods, and those documented as such, take stored names (see
 //! `catalog::names`).
 
 use std::collections::{BTreeMap, HashMap};
@@ -32,7 +32,7 @@ pub struct Schema {
     tables: HashMap<String, BTreeMap<String, BTreeMap<String, Arc<Table>>>>,
     /// By the stored name of the database.
     tombstones: HashMap<String, Vec<Arc<DatabaseTombstone>>>,
-    /// When a table last took a name or gave it up.
+    /// The time of the last rename to or from each name.
     renamed_at: HashMap<Arc<TableName>, Instant>,
     /// The size of `renamed_at` when old entries were last removed.
     renamed_at_pruned: usize,
@@ -58,7 +58,7 @@ impl Schema {
         databases.find(|database| database.stored_name() == stored)
     }
 
-    /// The database that takes the writes to a name: the one that has it, or one that was renamed from it lately.
+    /// The database that receives writes to a name: the one with that name, or one recently renamed from it.
     ///
     /// # Errors
     /// When there is no such database.
@@ -74,11 +74,11 @@ impl Schema {
         })
     }
 
-    /// Checks that a name has meant the same table since some moment. A statement that looks a name up several times
-    /// would otherwise take a rename for the end of the points.
+    /// Checks that a name has referred to the same table since the given instant. A statement that looks up a name
+    /// several times would otherwise mistake a rename for the end of the data.
     ///
     /// # Errors
-    /// When a table has taken the name or given it up since.
+    /// When a table has been renamed to or from the name since then.
     pub fn check_name(&self, name: &TableName, since: Instant) -> Result<()> {
         match self.renamed_at.get(name) {
             Some(renamed_at) if *renamed_at > since => {
@@ -298,8 +298,8 @@ impl Schema {
         tombstones.push(tombstone.clone());
     }
 
-    /// The numbers of a database's tombstones that a later one covers completely. A delete of all older points that
-    /// runs every hour therefore leaves one tombstone, not many.
+    /// The sequence numbers of a database's tombstones that a later one covers completely. An hourly delete of
+    /// all older points therefore leaves one tombstone, not many.
     #[must_use]
     pub fn covered_by(&self, database: &str, later: &DatabaseTombstone) -> Vec<u64> {
         let later = &later.tombstone;
@@ -319,7 +319,7 @@ impl Schema {
         covered.map(|tombstone| tombstone.tombstone.seq).collect()
     }
 
-    /// Forgets tombstones of a database by their numbers.
+    /// Forgets tombstones of a database by their sequence numbers.
     pub fn forget_tombstones(&mut self, database: &str, seqs: &[u64]) {
         if seqs.is_empty() {
             return;

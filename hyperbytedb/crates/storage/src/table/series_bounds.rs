@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use crate::table::schema::Schema;
 
-/// For each database a number that its series do not exceed, so that they are counted rarely and not for each write.
+/// An upper bound on the series count of each database, so that series need not be counted for every write.
 #[derive(Debug, Default)]
 pub(crate) struct SeriesBounds(Mutex<HashMap<String, usize>>);
 

@@ -16,9 +16,9 @@
 //!    then on reads, flushes and compactions leave out what it hides.
 //! 2. A background thread removes the series that have no points left from the index (the index cleanup). The
 //!    statement waits only briefly for it. Statements that list series wait for it, up to a minute.
-//! 3. The space is reclaimed. The retention worker removes files that are hidden completely, and `compaction::purge_deleted`
-//!    rewrites the others. Each file records the sequence number of the last tombstone applied to it (`clean_seq`), so
-//!    it is not checked against that tombstone again.
+//! 3. The space is reclaimed. The retention worker removes files that are hidden completely, and
+//!    `compaction::purge_deleted` rewrites the others. Each file records the sequence number of the last tombstone
+//!    applied to it (`clean_seq`), so it is not checked against that tombstone again.
 //! 4. A flush discards the tombstone once the index is clean and nothing it hides is left in the WAL, in memory or in a
 //!    file (`flush::commit`).
 //!
@@ -51,9 +51,9 @@ pub struct DatabaseTombstone {
     /// The regular expression for names of measurements, if the scope is one.
     pattern: Option<Regex>,
     filter: SeriesFilter,
-    /// Series without points have left the index and the catalog.
+    /// Set once the series without points are removed from the index and the catalog.
     index_cleaned: AtomicBool,
-    /// An unreadable file keeps series without points in the index.
+    /// Set if an unreadable file prevents the removal of empty series from the index.
     cleanup_blocked: AtomicBool,
 }
 
@@ -80,7 +80,7 @@ impl DatabaseTombstone {
         })
     }
 
-    /// Ties the scope to the measurements that have its names now, so that later renames do not affect it.
+    /// Binds the scope to the measurements that it matches now, so that later renames do not affect it.
     pub fn bind(&mut self, names: &MeasurementNames) {
         let renamed = names
             .renamed()
@@ -115,7 +115,7 @@ impl DatabaseTombstone {
         self.applies_to_entry(file, file.clean_seq())
     }
 
-    /// Returns true if it may hide points of a file in which deletes up to `clean_seq` hide nothing.
+    /// Returns true if it may hide points of a file to which the deletes up to `clean_seq` are already applied.
     #[must_use]
     pub fn applies_to_entry(&self, file: &FileEntry, clean_seq: u64) -> bool {
         let tombstone = &self.tombstone;
@@ -144,7 +144,7 @@ impl DatabaseTombstone {
         fields.is_none_or(|fields| fields.iter().any(|name| name == field))
     }
 
-    /// Returns true if it drops a field with all values between two versions, whatever their series and time.
+    /// Returns true if it drops all values of a field in a version range, regardless of series and time.
     #[must_use]
     pub fn drops_field(&self, field: &str, versions: (Version, Version)) -> bool {
         self.fields().is_some() && self.hides_versions(versions) && self.has_field(field)
@@ -170,7 +170,7 @@ impl DatabaseTombstone {
             && time <= self.tombstone.max_time
     }
 
-    /// Records that all its series without points have left the index.
+    /// Records that all its series without points were removed from the index.
     pub fn mark_index_cleaned(&self) {
         self.index_cleaned.store(true, Ordering::Release);
     }
@@ -191,7 +191,7 @@ impl DatabaseTombstone {
         self.cleanup_blocked.swap(false, Ordering::AcqRel)
     }
 
-    /// The range of time in which it hides all points of a file, whatever their series; both ends included.
+    /// The time range in which it hides all points of a file, regardless of series; both ends included.
     fn fully_hidden_range(&self, file: &FileHandle) -> Option<(i64, i64)> {
         let tombstone = &self.tombstone;
         let covers_all = tombstone.series == SeriesPredicate::All
@@ -212,7 +212,7 @@ pub struct MatchedSeries {
     checked_ids: usize,
 }
 
-/// Up to this number of new series, each is tested on its own.
+/// Up to this number of new series, each is tested individually instead of through the tag index.
 const MAX_SERIES_TO_TEST: usize = 1024;
 
 impl MatchedSeries {
@@ -223,7 +223,7 @@ impl MatchedSeries {
         matched
     }
 
-    /// Returns true if one of them is a live series.
+    /// Returns true if any of the matched series is live.
     #[must_use]
     pub fn has_live_series(&self, index: &SeriesIndex) -> bool {
         !self.series.is_disjoint(index.live())
@@ -341,7 +341,7 @@ impl Tombstones {
         }
     }
 
-    /// Returns true if a field was dropped with all values between two versions, whatever their series and time.
+    /// Returns true if all values of a field in a version range were dropped, regardless of series and time.
     #[must_use]
     pub fn is_field_dropped(&self, field: &str, versions: (Version, Version)) -> bool {
         self.iter()
@@ -391,7 +391,7 @@ impl Tombstones {
         false
     }
 
-    /// The highest number of any tombstone.
+    /// The highest sequence number of any tombstone.
     #[must_use]
     pub fn newest_seq(&self) -> u64 {
         let seqs = self

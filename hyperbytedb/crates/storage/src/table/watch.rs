@@ -1,4 +1,4 @@
-//! Records which series get rows during a search for series without points.
+//! Records which series are written to during a search for empty series.
 
 use parking_lot::Mutex;
 
@@ -28,20 +28,20 @@ impl WriteWatch {
 
     /// Records the series of some rows.
     pub fn record(&self, run: &SortedRun) {
-        // A migration that is opened after the delete brings older rows that it does not hide.
+        // A migration that is opened after the delete writes older rows that the delete does not hide.
         if run.max_version > self.after || run.min_version.is_migrated() {
             let series = run.series_rows(None).map(|series_rows| series_rows.series);
             self.written.lock().extend(series);
         }
     }
 
-    /// Returns true if no series got a row.
+    /// Returns true if no series was written to.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.written.lock().is_empty()
     }
 
-    /// The series that got no row.
+    /// Those of the given series that were not written to.
     #[must_use]
     pub fn unwritten(&self, series: &[SeriesId]) -> Vec<SeriesId> {
         let written = self.written.lock();

@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | 0 | 1 | format, 2 |
 //! | 1 | 8 | version |
-//! | 9 | 1 | flags: 1 replicated, 2 forwarded without the version that its node gave |
+//! | 9 | 1 | flags: 1 replicated, 2 forwarded without its original version |
 //! | 10 | 1 | kind: 1 batch, 2 rows with versions, 3 marker, 4 migrated batch |
 //! | 11 | 8 | origin node |
 //! | 19 | 8 | id of the origin's WAL |
@@ -57,12 +57,12 @@ const KIND_MIGRATED: u8 = 4;
 pub enum WriteOrigin {
     /// A client of this node: conflicting points are rejected.
     Local,
-    /// A client that brings the history of another database: only expired points are rejected, since the others were
-    /// accepted there.
+    /// A client that imports the history of another database: only expired points are rejected, since the source has
+    /// already accepted the others.
     Imported,
     /// Another node that has accepted the write: nothing is rejected any more.
     Replicated { node: u64, version: Version },
-    /// A node that does not send the version it gave: stored as if replicated, and stamped here.
+    /// A node that does not send its version: stored as if replicated, and stamped here.
     Forwarded,
 }
 
@@ -75,7 +75,7 @@ pub struct WalPosition {
     pub position: u64,
 }
 
-/// Positions of a WAL that are lost for good: those above `after` up to `through`.
+/// Positions of a WAL that are permanently lost: those above `after` up to `through`.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
 )]
@@ -127,16 +127,16 @@ pub struct WalEntry {
     pub batch: Batch,
     /// The versions of the rows, if they have their own; the batch has one table then.
     pub versions: Option<RowVersions>,
-    /// For a marker: the positions that are lost for good.
+    /// For a marker: the positions that are permanently lost.
     pub gap: Option<WalGap>,
 }
 
 /// The versions of the rows of a table.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RowVersions {
-    /// By row.
+    /// One version per row.
     pub rows: Vec<Version>,
-    /// By field: the version of each value that is older than its row, otherwise zero. `None` if no value is older.
+    /// Per field: the version of each value that is older than its row, otherwise zero. `None` if no value is older.
     pub values: Vec<Option<Vec<Version>>>,
 }
 
@@ -211,8 +211,8 @@ pub fn as_replicated(entry: &[u8], origin: WalPosition) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// Encodes a marker without its stamp: all entries up to a position of another WAL are dealt with. With a gap, these
-/// entries never arrived.
+/// Encodes a marker without its stamp. It records that all entries up to a position of another WAL are handled; those
+/// in `gap` never arrived.
 #[must_use]
 pub fn encode_marker(origin: WalPosition, gap: Option<WalGap>) -> Vec<u8> {
     let header = EntryHeader {
@@ -229,7 +229,8 @@ pub fn encode_marker(origin: WalPosition, gap: Option<WalGap>) -> Vec<u8> {
 }
 
 /// Encodes rows with their own versions, for a node that lacks them. `created` is the version of their policy. The
-/// entry gets a higher one even if all rows are migrated, which tells them from those of a dropped predecessor.
+/// entry's version is higher even if all rows are migrated, to distinguish them from rows of a dropped policy with the
+/// same name.
 #[must_use]
 pub fn encode_rows(
     (database, policy): (&str, &str),

@@ -76,7 +76,7 @@ mod tests {
         assert_eq!(positions(5, 12, 100), Some(vec![7, 8, 12]));
         assert_eq!(positions(7, 11, 100), Some(vec![8]));
         assert_eq!(positions(5, 12, 20), Some(vec![7, 8]));
-        assert_eq!(positions(5, 12, 1), Some(vec![7]), "one at least");
+        assert_eq!(positions(5, 12, 1), Some(vec![7]), "at least one entry");
         assert_eq!(positions(12, 12, 100), Some(vec![]));
     }
 }

@@ -2,10 +2,10 @@
 //!
 //! Entries are numbered. A segment is named after its first entry and ends where the next segment begins. Truncation
 //! drops whole segments, and RocksDB removes their files at once, whatever their level: it rewrites no entry that is
-//! still needed, and keeps no file of truncated ones. Every batch of entries lies in one segment, so that after a power
+//! still needed, and keeps no file of truncated ones. Each batch of entries goes into one segment, so after a power
 //! loss it is either complete or missing.
 //!
-//! The default column family holds the WAL's own records. A WAL from before segments has its entries there.
+//! The default column family holds the WAL's own records. A legacy WAL without segments has its entries there.
 //!
 //! Truncated entries stay on disk until their segment is dropped. docs/sizing.md allows 128 MiB for them.
 
@@ -67,13 +67,13 @@ impl CatalogCheckpoint {
 struct Segments {
     /// The numbers of the segments' first entries, ascending.
     starts: Vec<u64>,
-    /// The last segment accepts more entries.
+    /// Whether the last segment accepts more entries.
     open: bool,
     /// The size of the entries in the open segment.
     bytes: u64,
-    /// The last entry.
+    /// The sequence number of the last entry.
     last: Option<u64>,
-    /// The default family still has entries.
+    /// Whether the default column family still has entries.
     legacy: bool,
 }
 
@@ -130,7 +130,7 @@ impl Wal {
         Ok(Self { kv, segments })
     }
 
-    /// The highest sequence number that was appended, as far as the WAL still has it.
+    /// The highest sequence number that was appended, if the WAL still has that entry.
     #[must_use]
     pub fn last(&self) -> Option<u64> {
         self.segments.lock().last
@@ -139,7 +139,7 @@ impl Wal {
     /// Appends entries with consecutive sequence numbers, all or none; with `sync` they are durable afterwards.
     ///
     /// # Errors
-    /// When the entries cannot be written; none of them counts then.
+    /// When the entries cannot be written; then none of them is appended.
     pub fn append<'a>(
         &self,
         first: u64,
@@ -276,7 +276,7 @@ impl Wal {
         Ok(())
     }
 
-    /// The first entry that the WAL may still have, or the next one to be appended if it has none.
+    /// The first entry that the WAL still has, or `None` if it is empty.
     ///
     /// # Errors
     /// When the WAL cannot be read.

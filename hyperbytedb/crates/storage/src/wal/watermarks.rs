@@ -1,6 +1,6 @@
 //! The positions up to which the WALs of other nodes have been applied here.
 //!
-//! A watermark never claims more than what is durable here, was dropped by a rule, or is recorded as a gap. Watermarks
+//! A watermark covers only entries that are durable here, were deliberately dropped, or are in a gap. Watermarks
 //! need no writes of their own: each flush stores them in its catalog transaction, and recovery advances them from the
 //! entries that it replays.
 
@@ -21,7 +21,7 @@ struct WalKey {
 /// The progress of one WAL.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Watermark {
-    /// Every entry up to this one is durable here, was dropped by a rule, or lies in a gap.
+    /// Every entry up to this one is durable here, was deliberately dropped, or is in a gap.
     pub through: u64,
     /// The entries that never arrived, in ascending order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -32,7 +32,7 @@ pub struct Watermark {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Watermarks(BTreeMap<WalKey, Watermark>);
 
-/// A watermark with the name of its WAL: the form in which it is stored.
+/// A watermark with the id of its WAL: the form in which it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalWatermark {
     pub node: u64,
@@ -50,13 +50,13 @@ impl Watermarks {
         watermark.map_or(0, |watermark| watermark.through)
     }
 
-    /// Records that all entries up to a position of a WAL are dealt with.
+    /// Records that all entries up to a position of a WAL are handled.
     pub fn advance(&mut self, origin: WalPosition) {
         let watermark = self.watermark_mut(origin.node, origin.wal_id);
         watermark.through = watermark.through.max(origin.position);
     }
 
-    /// Records entries of a WAL that will never arrive. They count as dealt with.
+    /// Records entries of a WAL that will never arrive. They count as handled.
     pub fn record_gap(&mut self, node: u64, wal_id: u64, gap: WalGap) {
         let watermark = self.watermark_mut(node, wal_id);
         // Entries that have already arrived are not missing.
@@ -74,7 +74,7 @@ impl Watermarks {
         watermark.through = gap.through;
     }
 
-    /// Closes the gaps of a WAL up to a position, after the missing points have arrived in another way.
+    /// Closes the gaps of a WAL up to a position, after the missing points have arrived by other means.
     pub fn close_gaps(&mut self, origin: WalPosition) {
         if let Some(watermark) = self.0.get_mut(&WalKey {
             node: origin.node,
@@ -84,9 +84,9 @@ impl Watermarks {
         }
     }
 
-    /// Applies the information that an entry of this node's WAL has on another WAL.
+    /// Advances the watermark for a replicated entry in this node's WAL, and records its gap, if any.
     pub fn replay(&mut self, origin: WalPosition, gap: Option<WalGap>) {
-        // 0 is the id of no WAL: used by entries from before WAL ids, and by forwarded writes.
+        // Id 0 means no WAL. Forwarded writes and entries that predate WAL ids use it.
         if origin.wal_id == 0 {
             return;
         }

@@ -1,7 +1,7 @@
 //! The steps between a request and its commit: decides which points of a batch are accepted, and prepares their rows.
 //!
 //! Points that are expired, exceed a limit on measurements, series or tag values, or conflict with a field's type in
-//! their shard group are rejected and reported as a partial write. The other points go on. All of this happens before
+//! their shard group are rejected and reported as a partial write. The others are accepted. All of this happens before
 //! the first durable effect.
 //!
 //! In a cluster, every WAL entry must fit into one message between nodes. A large batch is therefore split into several
@@ -21,8 +21,7 @@ use crate::write::validate::{
     RejectedPoints, TypeRules, drop_conflicts, drop_expired, drop_outside_window,
 };
 
-/// The approximate size in bytes at which a batch is split into several entries, where entries are sent to other nodes.
-/// So batches of any size can be sent.
+/// In a cluster, a batch is split into entries of about this many bytes, so that batches of any size can be replicated.
 const ENTRY_BYTES: usize = 4 << 20;
 /// The maximum size of an entry that fits into a message between nodes (64 MiB, including the overhead).
 const MAX_ENTRY_BYTES: usize = 48 << 20;
@@ -33,14 +32,14 @@ pub(crate) enum Admission {
         /// One entry, or several for a large batch that is sent to other nodes.
         pending: Vec<PendingEntry>,
         rejected: RejectedPoints,
-        /// The points that are stored, for callers that ask for them.
+        /// The points that are stored, for callers that request them.
         stored: Option<Batch>,
     },
-    /// No point was accepted, for this reason.
+    /// No point was accepted.
     Nothing(RejectedPoints),
 }
 
-/// The version that created a policy to which WAL entries may refer: its own or its database's, whichever is later.
+/// The version at which a policy or its database was created, whichever is later. Takes stored names, as in the WAL.
 /// `None` if there is no such policy.
 pub(crate) fn policy_creation_version(
     state: &EngineState,
@@ -188,8 +187,8 @@ pub(crate) fn marker_entry(
     }
 }
 
-/// InfluxDB's index contains the series of a point whose only field is called time, although the point is not stored.
-/// In a cluster no node has such series, since they are not in the WAL that other nodes follow.
+/// InfluxDB indexes the series of a point whose only field is named `time`, although it does not store the point. In a
+/// cluster no node registers such series, since they are not in the WAL and would not be replicated.
 fn register_bare_series(state: &EngineState, target: &WriteTarget, batch: &mut Batch) {
     let is_bare = |part: &points::Table| part.times.is_empty();
     if !batch.tables.iter().any(is_bare) {

@@ -1,5 +1,5 @@
-//! Removes the values of dropped fields from writes of other nodes that arrive late. Stored values would be hidden, but
-//! the fields would be listed again, with the types that the drop has freed.
+//! Removes the values of dropped fields from late writes of other nodes. If stored, the values would be hidden, but the
+//! fields would be listed again with their old types.
 
 use points::Table as PointTable;
 
@@ -8,7 +8,7 @@ use crate::table::TableInner;
 use crate::wal::RowVersions;
 use crate::write::validate::retain;
 
-/// Removes fields that were dropped after a version, which all rows have, and rows without another field.
+/// Removes the fields that were dropped after `version` (the version of all rows), and the rows that become empty.
 pub(crate) fn remove_dropped_fields(inner: &TableInner, part: &mut PointTable, version: Version) {
     let field_count = part.fields.len();
     let tombstones = &inner.tombstones;
@@ -27,7 +27,7 @@ pub(crate) fn remove_empty_rows(part: &mut PointTable) {
     retain(part, &keep);
 }
 
-/// As [`remove_dropped_fields`], for values with versions of their own. Rows stay, even without a value.
+/// As [`remove_dropped_fields`], for values with their own versions. Keeps rows that become empty.
 pub(crate) fn remove_dropped_values(
     inner: &TableInner,
     part: &mut PointTable,

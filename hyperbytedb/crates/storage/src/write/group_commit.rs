@@ -1,13 +1,13 @@
 //! Group commit: a single thread appends all writes to the WAL.
 //!
 //! An append with its fsync costs about as much as ten small writes, so concurrent writes share one. Writers validate,
-//! encode and sort their batches on their own threads, then queue a `CommitRequest` and wait. This thread takes everything in
-//! the queue, up to `MAX_GROUP_COMMITS` commits and about `MAX_GROUP_BYTES` bytes, and processes the group
-//! under the `positions` lock:
+//! encode and sort their batches on their own threads, then queue a `CommitRequest` and wait. This thread takes
+//! everything in the queue, up to `MAX_GROUP_COMMITS` commits and about `MAX_GROUP_BYTES` bytes, and processes the
+//! group under the `positions` lock:
 //!
 //! 1. It checks that each commit still matches the schema.
 //! 2. It gives each entry its version. Entries from other nodes keep theirs.
-//! 3. It appends all entries in one atomic RocksDB batch, with an fsync if the configuration or any commit asks for
+//! 3. It appends all entries in one atomic RocksDB batch, with an fsync if the configuration or any commit requires
 //!    one.
 //! 4. It adds the rows to the memtables and advances the `visible` position.
 //!
@@ -65,10 +65,10 @@ const BUSY_GROUP_SIZE: usize = 4;
 /// The approximate time to wait for more requests.
 const GATHER_TIMEOUT: Duration = Duration::from_millis(2);
 
-/// Prepared writes on their way to the WAL, all or none.
+/// Prepared entries that are appended to the WAL atomically.
 pub(crate) struct CommitRequest {
     pub entries: Vec<PendingEntry>,
-    /// Makes the write durable before it is acknowledged, whatever `sync` says.
+    /// Makes the write durable before it is acknowledged, regardless of the `sync` setting.
     pub force_sync: bool,
     /// The rejected points of the request.
     pub dropped: RejectedPoints,
@@ -94,7 +94,7 @@ pub struct WriteReport {
     pub dropped: RejectedPoints,
     /// The position in the WAL; 0 if nothing was stored.
     pub position: u64,
-    /// The stored points, if the request asked for them.
+    /// The stored points, if requested.
     pub stored: Option<Batch>,
 }
 
@@ -152,9 +152,9 @@ pub(crate) fn write_loop(state: &EngineState, commits: &Receiver<CommitRequest>)
     }
 }
 
-/// Collects the waiting requests. After a group from many writers, it first yields to writers that are ready to run, as
-/// long as new requests arrive: an append with its fsync costs about as much as ten small writes. With an idle
-/// processor that takes no time, and a single writer never waits.
+/// Collects the waiting requests. If the previous group was busy, yields to runnable writers for as long as new
+/// requests arrive, since an append with its fsync costs about as much as ten small writes. Yielding takes no time on
+/// an idle CPU, and a single writer never waits.
 fn gather(
     first: CommitRequest,
     commits: &Receiver<CommitRequest>,
@@ -320,8 +320,8 @@ fn publish(state: &EngineState, position: u64, pending: PendingEntry) -> Vec<Arc
 type PendingReply = (oneshot::Sender<Result<WriteReport>>, Result<WriteReport>);
 
 /// Returns the commit unchanged, unless one of its measurements, series or policies was dropped since it was prepared.
-/// Then it is prepared again from its entry: in this thread nothing can be dropped before it is stored. If nothing is
-/// left to store, returns the reply.
+/// In that case it is prepared again from its entry, under the lock that excludes further drops. If nothing is left to
+/// store, returns the reply as the error.
 fn revalidate(
     state: &EngineState,
     commit: CommitRequest,

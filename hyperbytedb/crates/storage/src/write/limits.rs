@@ -179,7 +179,7 @@ struct BatchAdditions {
 }
 
 impl BatchAdditions {
-    /// The reason why a series is rejected. `None` if it exists, or is counted from now on.
+    /// Returns the reason for rejecting a series, or `None` if it is accepted. An accepted new series is counted.
     fn check_series(
         &mut self,
         inner: &TableInner,

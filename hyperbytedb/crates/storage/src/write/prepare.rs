@@ -47,8 +47,8 @@ impl PreparedRows {
 }
 
 impl PreparedRows {
-    /// Removes the new series of a write that is not stored from the index. Nothing may be committed meanwhile. Another
-    /// write that was prepared with one of these series notices that it is gone.
+    /// Removes the new series of a failed write from the index. Nothing may be committed meanwhile. Other writes that
+    /// were prepared with one of these series detect its removal.
     pub fn roll_back(&self) {
         if !self.new_series.is_empty() {
             self.table.write().forget_unwritten(&self.new_series);
@@ -89,7 +89,7 @@ pub(crate) fn prepare(
 }
 
 /// As [`prepare`], for rows of one measurement that have their own versions. Leaves out rows that a later delete hides,
-/// and rows of clients with versions not above `created`.
+/// and non-migrated rows with versions at or below `created`.
 pub(crate) fn prepare_rows(
     state: &EngineState,
     (database, policy): (&str, &str),
@@ -135,7 +135,7 @@ pub(crate) fn prepare_rows(
     }]
 }
 
-/// The rows above `created` that no delete hides completely.
+/// The rows newer than `created` that no delete hides completely.
 fn visible_rows(
     inner: &TableInner,
     part: &PointTable,
@@ -176,7 +176,7 @@ fn by_measurement(batch: Batch) -> BTreeMap<String, Vec<PointTable>> {
     parts
 }
 
-/// Removes points that a later delete hides, and series without other points, which must not enter the index.
+/// Removes points that a later delete hides, and series left without points, which must not enter the index.
 fn remove_deleted(inner: &TableInner, parts: &mut Vec<PointTable>, version: Version) {
     for part in &mut *parts {
         remove_dropped_fields(inner, part, version);

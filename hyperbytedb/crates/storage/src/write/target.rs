@@ -16,18 +16,18 @@ use crate::table::schema::Schema;
 use crate::wal::{WalEntry, WriteOrigin};
 use crate::write::validate::RejectedPoints;
 
-/// What becomes of points that use a name from before a rename.
+/// How to handle points that use the old name of a renamed measurement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OldNamePolicy {
-    /// For clients that have not been told of the rename.
+    /// Writes them to the new name, for clients that are unaware of the rename.
     #[default]
     Forward,
-    /// For copies of old points, which would overwrite the data that was renamed to get out of their way.
+    /// Rejects them. For copies of old points, which would otherwise overwrite the data that the rename moved aside.
     Reject,
 }
 
-/// The target of a write. It fixes all names at one moment, so that a write lies before or after a rename as a whole.
-/// Tables must be looked up through it: by then, their names may denote other ones.
+/// The target of a write. It resolves all names at one instant, so that the whole write happens either before or after
+/// a rename. Look up tables through it, since their names may refer to other tables by then.
 pub(crate) struct WriteTarget {
     pub database: String,
     stored_as: Option<String>,
@@ -41,17 +41,17 @@ pub(crate) struct WriteTarget {
     pub migrated: Option<Version>,
 }
 
-/// How points come from the server that is being migrated.
+/// How points arrive from the server that is being migrated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MigratedWrite {
     /// The server forwards a write of one of its clients.
     Copy,
-    /// The run with this version has read them from the server.
+    /// The migration run with this version read the points from the server.
     Run(Version),
 }
 
 impl WriteTarget {
-    /// The target of a request. A migration means the database that it names, never one that was renamed from it.
+    /// The target of a request. An import uses exactly the named database, never one renamed from that name.
     ///
     /// # Errors
     /// When the database or policy does not exist, or the database is not the pinned one.
@@ -121,7 +121,7 @@ impl WriteTarget {
         rejected
     }
 
-    /// The target of an entry. Its batch gets the current names again.
+    /// The target of an entry. Translates the stored names in its batch back to the current names.
     ///
     /// # Errors
     /// When the database or policy does not exist.

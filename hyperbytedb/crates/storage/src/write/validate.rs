@@ -1,4 +1,4 @@
-//! Checks which points of a write are accepted: they must not be too old, and must have the types of their fields.
+//! Checks which points of a write are accepted: they must not be too old, and their values must match the field types.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ impl RejectedPoints {
     }
 
     /// The reason reported to the client, and the number of points. As in InfluxDB, expired points are reported only if
-    /// nothing else is wrong, and are never counted with others: a client can do something about the others.
+    /// there is no other rejection, and are never added to that count, since the client cannot fix them.
     #[must_use]
     pub fn client_report(&self) -> Option<(&str, usize)> {
         match (self.points, self.expired) {
@@ -47,7 +47,7 @@ impl RejectedPoints {
     }
 }
 
-/// How points are treated whose fields have another type than before.
+/// The rules for values whose type differs from the existing type of their field.
 #[derive(Debug, Clone, Copy)]
 pub struct TypeRules {
     /// The length of a shard group, in which a field has one type.
@@ -113,7 +113,7 @@ pub fn drop_outside_window(
     dropped.add(reason, outside);
 }
 
-/// Keeps the points whose time is wanted. Returns the number of removed points.
+/// Keeps the points whose time satisfies `predicate`. Returns the number of removed points.
 fn retain_by_time(batch: &mut Batch, predicate: impl Fn(i64) -> bool) -> usize {
     let mut removed = 0;
     for table in &mut batch.tables {
@@ -188,7 +188,7 @@ fn ambiguous_fields(inner: &TableInner, tables: &[PointTable]) -> BTreeSet<Strin
     ambiguous.map(|field| field.name.clone()).collect()
 }
 
-/// Which of some fields have floats, stored ones or new ones.
+/// Those of `fields` that have float values, either stored or in this write.
 fn float_fields(
     inner: &TableInner,
     fields: &BTreeSet<String>,
@@ -253,8 +253,8 @@ impl ShardGroupTypes<'_> {
         widened
     }
 
-    /// The type of a field in the shard group of a time. If the field is new there, that is `incoming`, or float for a field
-    /// whose integers are widened.
+    /// The type of a field in the shard group that contains `time`. If the field is new there, this is `incoming`, or
+    /// float if its integers are widened.
     fn type_at(&mut self, name: &str, time: i64, incoming: FieldType) -> FieldType {
         if let Some(declared) = self.inner.declared_type(name) {
             return declared;
@@ -273,8 +273,8 @@ impl ShardGroupTypes<'_> {
         }
         let columns = self.inner.field_columns(name).iter();
         let present = columns.filter(|id| {
-            // A column without values in any source has its first points on their way, or all of them were deleted. Its
-            // type applies everywhere.
+            // A column has no values if its first points are not committed yet, or if all were deleted. Its type then
+            // applies to all shard groups.
             self.inner.has_values(**id, group) || !self.inner.has_values(**id, ALL_TIME)
         });
         let types = present.map(|id| self.inner.columns[*id as usize].field_type);

@@ -2,8 +2,8 @@
 
 use points::{FieldColumn, Table as PointTable, Values};
 
-/// Moves the integers of some rows into the field's column of floats, which is added if necessary. Above 2^53 the nearest
-/// float is stored.
+/// Moves the integers of the given rows into the field's float column, which is added if necessary. Integers above 2^53
+/// are rounded to the nearest float.
 pub(super) fn widen(table: &mut PointTable, name: &str, rows: &[usize]) {
     let count = table.times.len();
     let is_float =

@@ -1,5 +1,5 @@
-//! Two engines that each lack some points compare their data and exchange rows. Afterwards they are equal, whatever
-//! files they have.
+//! Two engines that each lack some points compare their data and exchange rows. Afterwards their data is equal,
+//! regardless of their file layout.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -303,7 +303,7 @@ fn corrupt_file_is_quarantined_and_repaired() {
     assert_eq!(
         digest_cells(&engine, 0),
         [],
-        "the file has left the catalog"
+        "the file was removed from the catalog"
     );
     assert!(engine.is_syncing(), "queries would miss points");
     repair(&engine, &healthy_peer);

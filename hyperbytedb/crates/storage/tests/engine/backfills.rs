@@ -1,4 +1,4 @@
-//! Backfills of continuous queries: what the engine keeps of them, and where they find points.
+//! Backfills of continuous queries: their stored state, and the search for the next point.
 
 use std::path::Path;
 
@@ -100,7 +100,7 @@ fn query_runs_one_backfill_at_a_time() {
         change(&engine, start(60, false)),
         Err(StorageError::BackfillRunning(_))
     ));
-    // Creating the same query again does not compute its past again.
+    // Creating the same query again does not repeat its backfill.
     change(&engine, start(60, true)).unwrap();
     assert_eq!(current_backfill(&engine), Some(first.clone()));
 
@@ -112,7 +112,7 @@ fn query_runs_one_backfill_at_a_time() {
 
     change(&engine, start(60, false)).unwrap();
     let second = current_backfill(&engine).unwrap();
-    // The node that computed the first one has not noticed yet.
+    // The node that ran the first backfill has not seen its cancellation yet.
     change(&engine, progress(&first, BackfillState::Finished, 50)).unwrap();
     assert_eq!(current_backfill(&engine), Some(second));
 }

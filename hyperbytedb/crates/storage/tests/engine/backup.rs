@@ -81,7 +81,7 @@ fn restored_engine_has_data_as_of_backup() {
         assert_eq!(schema.database("db").unwrap().policies.len(), 2);
     });
     assert_ne!(restored.identity(), engine.identity());
-    // The restored engine works normally: deletes are forgotten, and files compacted.
+    // The restored engine works normally: it discards tombstones and compacts files.
     write(&restored, batch("m", &[("h3", 50, &[("v", float(9.0))])]));
     restored.flush().unwrap();
     restored.compact(None).unwrap();

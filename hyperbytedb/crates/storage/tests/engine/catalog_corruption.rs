@@ -1,5 +1,5 @@
 //! Corrupts, truncates, swaps or rolls back a catalog. The engine then starts with all points, or fails to start and
-//! names the command that restores them. A seed decides each case.
+//! names the command that restores them. Each case is generated from a seed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ const DAYS: i64 = 6;
 /// The time at which `open` sets the clock.
 const WRITE_TIME_SECS: u64 = 1_700_000_000;
 
-/// A node with one file per day, as `kill -9` leaves it, with an earlier copy of its catalog, and its points.
+/// The directory of a node after `kill -9` (one file per day), an earlier copy of its catalog, and its points.
 struct KilledNode {
     directory: tempfile::TempDir,
     earlier_catalog: tempfile::TempDir,
@@ -51,7 +51,7 @@ fn killed_node() -> KilledNode {
     }
 }
 
-/// The files that a catalog or a WAL needs. Other files have none of its contents.
+/// The RocksDB files that hold the contents of a catalog or a WAL.
 pub fn rocksdb_files(meta: &Path) -> Vec<PathBuf> {
     let is_essential = |path: &PathBuf| {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
@@ -158,7 +158,7 @@ fn corrupt_catalog_loses_no_points() {
     }
 }
 
-/// The positions of all records in a RocksDB log: each has a header of seven bytes, two of which are its length.
+/// The end offsets of all records in a RocksDB log. Each has a 7-byte header that includes its 2-byte length.
 fn record_ends(log: &[u8]) -> Vec<usize> {
     let (mut ends, mut offset) = (vec![0], 0);
     while let Some(header) = log.get(offset..offset + 7) {
@@ -192,7 +192,7 @@ fn catalog_log_truncated_at_any_record_loses_no_points() {
         copy_tree(node.directory.path(), directory.path());
         let truncated_log = directory.path().join("meta").join(log.file_name().unwrap());
         fs::write(truncated_log, &bytes[..end]).unwrap();
-        let description = format!("cut at {end} of {}", bytes.len());
+        let description = format!("truncated at {end} of {}", bytes.len());
         let actual = visible_values(&start_or_recover(directory.path(), &description), "m");
         let missing = node.points.keys().filter(|key| !actual.contains_key(*key));
         assert_eq!(missing.count(), 0, "{description}");
@@ -218,7 +218,7 @@ fn orphan_files_are_retained_and_recovered() {
     let node = killed_node();
     let directory = node.directory.path();
     let meta = directory.join("meta");
-    // Without a transaction count: an earlier version wrote the catalog, and it has lost records since.
+    // Simulates a catalog of an earlier version (no transaction count in the WAL) that has lost records.
     fs::remove_dir_all(&meta).unwrap();
     copy_tree(node.earlier_catalog.path(), &meta);
     fs::remove_dir_all(directory.join("wal")).unwrap();

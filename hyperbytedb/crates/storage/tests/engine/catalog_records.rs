@@ -150,7 +150,7 @@ fn last_runs_survive_restart_and_are_dropped_with_query() {
             run("db", "gone", 8),
         ];
         engine.record_last_runs(&runs).unwrap();
-        // An earlier time counts, too, since the clock may have been wrong.
+        // An earlier time is recorded too, since the clock may have been wrong.
         engine.record_last_runs(&[run("db", "a", 4)]).unwrap();
     }
     let engine = open(directory.path(), |_| {});

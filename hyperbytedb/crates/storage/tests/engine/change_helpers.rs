@@ -1,4 +1,4 @@
-//! Schema changes and deletes by name, for tests. Programs pass a [`SchemaChange`].
+//! Test shorthands for schema changes and deletes. Production code passes a [`SchemaChange`].
 
 use storage::{
     ContinuousQuery, Engine, MeasurementScope, PolicyChange, Result, SchemaChange, SeriesPredicate,
@@ -13,11 +13,11 @@ pub struct DeleteRequest<'a> {
     pub policy: Option<&'a str>,
     pub measurements: &'a MeasurementScope,
     pub series: &'a SeriesPredicate,
-    /// Nanoseconds, both included.
+    /// In nanoseconds, both ends included.
     pub time: (i64, i64),
 }
 
-/// Anything that carries out changes.
+/// Shorthands for anything that can apply schema changes.
 pub trait ApplyChanges {
     fn apply_change(&self, change: &SchemaChange) -> Result<()>;
 
@@ -129,7 +129,7 @@ impl ApplyChanges for Engine {
     }
 }
 
-/// An engine that gets changes with a version that another node gave them.
+/// Applies changes to an engine with a fixed version, as if another node had assigned it.
 pub struct AtVersion<'a>(pub &'a Engine, pub Version);
 
 impl ApplyChanges for AtVersion<'_> {

@@ -21,7 +21,10 @@ use storage::{
 pub fn wait_until(description: &str, condition: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(30);
     while !condition() {
-        assert!(Instant::now() < deadline, "not within 30 s: {description}");
+        assert!(
+            Instant::now() < deadline,
+            "timed out after 30 s waiting until: {description}"
+        );
         std::thread::yield_now();
     }
 }
@@ -255,7 +258,7 @@ pub fn visible_values_between(
     visible_values_in(engine, &table(measurement), (from, to))
 }
 
-/// All values of a measurement that a reader sees in one policy and a range of time.
+/// All values of a measurement that a reader sees in one policy and a time range.
 pub fn visible_values_in(engine: &Engine, name: &TableName, time: (i64, i64)) -> VisibleValues {
     let mut visible = VisibleValues::new();
     let Some(mut view) = engine.read_view(name, time).unwrap() else {
@@ -266,7 +269,7 @@ pub fn visible_values_in(engine: &Engine, name: &TableName, time: (i64, i64)) ->
         let mut windows = view.windows.iter();
         windows.any(|(from, to)| *from <= time && time <= *to)
     };
-    // Inside of the windows only the merged rows count, outside of them the sources as they are.
+    // Inside the merge windows, use the merged rows; outside them, read the sources directly.
     for rows in view.merged_rows(&columns) {
         collect(&view, &rows.unwrap(), is_merged, &mut visible);
     }
@@ -286,7 +289,7 @@ pub fn visible_values_in(engine: &Engine, name: &TableName, time: (i64, i64)) ->
     visible
 }
 
-/// The same values, but reads overlapping files only once each.
+/// Reads the same values through a read plan, which reads each overlapping file only once.
 fn visible_values_by_parts(
     view: &storage::ReadView,
     columns: &[u32],

@@ -1,4 +1,4 @@
-//! Compaction changes no visible point and leaves few files, and the old files exist as long as they have readers.
+//! Compaction changes no visible point and leaves few files, and old files remain while they have readers.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn file_count(engine: &Engine) -> usize {
     tables.iter().map(|table| table.files().len()).sum()
 }
 
-/// Writes small batches over three days in no order, with a flush after each.
+/// Writes small batches over three days out of order, with a flush after each.
 fn write_days(engine: &Engine, flushes: i64) {
     for round in 0..flushes {
         let hour = round * 7 % flushes;
@@ -93,7 +93,7 @@ fn compaction_removes_deleted_points() {
     let tables = engine.with_schema(|schema| schema.tables(Some("db")));
     let files = tables[0].files();
     let rows: u64 = files.iter().map(|file| file.rows).sum();
-    assert_eq!(rows, 16, "of hosts a and c");
+    assert_eq!(rows, 16, "rows of hosts a and c");
     assert!(files.iter().all(|file| file.series == 2));
 }
 
@@ -111,7 +111,7 @@ fn compaction_runs_automatically_during_writes() {
     write_days(&engine, 40);
     let before = visible_values(&engine, "m");
     // Sixteen files of similar size become one, and so do four of these, so few files remain for each day.
-    wait_until("files are merged", || file_count(&engine) <= 3 * 8);
+    wait_until("files are compacted", || file_count(&engine) <= 3 * 8);
     assert_eq!(visible_values(&engine, "m"), before);
     assert!(engine.panicked_workers().is_empty());
 }
@@ -151,12 +151,12 @@ fn compaction_skips_unaffected_files_and_drops_tombstone() {
         after.iter().map(|file| file.2).collect::<Vec<_>>(),
         [1, 1, 1]
     );
-    assert_eq!(after[1], before[1], "it held nothing of host b");
+    assert_eq!(after[1], before[1], "this file had no points of host b");
     assert!(after[0].1 > before[2].1 && after[2].1 > before[2].1);
     assert_eq!(windows(), 0);
     engine.flush().unwrap();
     assert_eq!(tombstones(), Some(0));
-    // Later deletes get higher numbers, even after a restart.
+    // Later deletes get higher sequence numbers, even after a restart.
     drop(engine);
     let engine = open(directory.path(), manual_flushes);
     delete(&engine, "m", &host_predicate("a"), (0, 0)).unwrap();
@@ -206,7 +206,7 @@ fn oversized_day_is_split_into_several_files() {
     assert_eq!(visible_values(&engine, "m"), before);
 }
 
-/// Between the points of a file that spans years, other types are allowed, and there are no shards.
+/// The gaps in a file that spans years belong to no shard group, so a field may have another type there.
 #[test]
 fn wide_file_creates_no_empty_shard_groups() {
     let directory = tempfile::tempdir().unwrap();
@@ -235,8 +235,7 @@ fn wide_file_creates_no_empty_shard_groups() {
     assert_eq!(report.rows, 1, "{report:?}");
 }
 
-/// One value per day for forty years, written in no order, causes neither a file per day nor a compaction of such
-/// files.
+/// One value per day for forty years, written out of order, does not create a file per day that must be compacted.
 #[test]
 fn forty_years_of_daily_values_need_few_files() {
     const DAYS: i64 = 15_000;
@@ -256,7 +255,7 @@ fn forty_years_of_daily_values_need_few_files() {
     };
     write_every(1, 0);
     assert!(file_count(&engine) <= 8, "{} files", file_count(&engine));
-    // Later points over the whole time are compacted with the first ones.
+    // Later points across the whole time range are compacted with the first ones.
     write_every(100, 3);
     write_every(100, 50);
     let before = visible_values(&engine, "m");

@@ -18,7 +18,7 @@ use crate::common::{
 const HOUR: i64 = 3_600_000_000_000;
 const DAY: i64 = 24 * HOUR;
 
-/// The problem with the next file that a compaction writes.
+/// The fault to inject into the next file that a compaction writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CompactionFault {
     Panic,
@@ -84,7 +84,7 @@ impl TestNode {
         }
     }
 
-    /// The path of the middle one of the first day's five files.
+    /// The path of the third of the first day's five files.
     fn third_file(&self) -> String {
         let tables = self.engine.with_schema(|schema| schema.tables(Some("db")));
         let mut files = tables[0].files();
@@ -201,15 +201,15 @@ fn compaction_respects_rate_limit() {
             node.engine.compact(None).unwrap();
             done.store(true, Ordering::SeqCst);
         });
-        wait_until("a merge runs", || {
+        wait_until("a compaction runs", || {
             node.engine.status().running_compactions == 1
         });
-        // At one byte per second, some ten kilobytes take hours.
+        // At one byte per second, tens of kilobytes take hours.
         for _ in 0..50 {
             std::thread::yield_now();
             assert!(!done.load(Ordering::SeqCst));
         }
-        wait_until("all are merged", || {
+        wait_until("all files are compacted", || {
             node.monotonic.advance(Duration::from_secs(600));
             done.load(Ordering::SeqCst)
         });

@@ -137,7 +137,7 @@ fn operation_kind() -> impl Strategy<Value = OperationKind> {
     ]
 }
 
-/// Writes the same points with other values, larger and smaller ones.
+/// The same write with different values, some larger and some smaller.
 fn with_other_values(kind: &OperationKind) -> OperationKind {
     let mut other = kind.clone();
     if let OperationKind::Write { points, .. } = &mut other {
@@ -175,7 +175,7 @@ fn operations() -> impl Strategy<Value = Vec<Operation>> {
 
 type History = Vec<(usize, Maintenance)>;
 
-/// An order with repetitions: indexes into the list of operations, each at least once.
+/// A random delivery order: indexes into `operations`, each at least once.
 fn history(operations: &[Operation]) -> impl Strategy<Value = History> + use<> {
     let maintenance = prop_oneof![
         6 => Just(Maintenance::Nothing),
@@ -211,7 +211,7 @@ fn history(operations: &[Operation]) -> impl Strategy<Value = History> + use<> {
     })
 }
 
-/// The order with schema changes in their original sequence, and with writes after the re-creations that precede them.
+/// Adjusts an order so that schema changes keep their sequence and no write overtakes an earlier re-creation.
 fn legal_order(kinds: &[OperationKind], order: Vec<usize>) -> Vec<usize> {
     let is_change = |index: usize| !matches!(kinds[index], OperationKind::Write { .. });
     let mut changes = (0..kinds.len()).filter(|index| is_change(*index));
@@ -537,7 +537,7 @@ fn run_history(
     all_values
 }
 
-/// Checks that each range of time shows its part, and that the series index matches the points.
+/// Checks that each time range returns its points, and that the series index matches the points.
 fn check_ranges(engine: &Engine, name: &TableName, visible: &VisibleValues) {
     for from in 0..6 {
         for to in from..6 {
@@ -570,7 +570,7 @@ fn check_ranges(engine: &Engine, name: &TableName, visible: &VisibleValues) {
     assert_eq!(indexed, series, "SHOW SERIES and SELECT disagree");
 }
 
-/// The series that have a point in a range of time.
+/// The series that have a point in a time range.
 fn series_with_points(engine: &Engine, name: &TableName, time: (i64, i64)) -> BTreeSet<String> {
     let Some(view) = engine.read_view(name, time).unwrap() else {
         return BTreeSet::new();

@@ -20,7 +20,7 @@ use storage::{
     WriteOrigin, WriteRequest,
 };
 
-/// Allows a number of effects, and none after that.
+/// Allows a number of durable effects, and fails all later ones.
 pub struct StopAfter(pub AtomicI64);
 
 impl FaultInjector for StopAfter {
@@ -114,7 +114,7 @@ impl ExpectedPoints {
             );
         }
         for time in &visible {
-            assert!(self.attempted.contains(time), "{time} came from nowhere");
+            assert!(self.attempted.contains(time), "{time} was never written");
             assert!(
                 !self.deleted.contains(time),
                 "{time} came back after {effect_count} effects"
@@ -127,7 +127,7 @@ impl ExpectedPoints {
                 assert_eq!(
                     visible.contains(time),
                     visible.contains(&pair),
-                    "half of a write"
+                    "a write is only partly visible"
                 );
             }
         }
@@ -381,7 +381,7 @@ fn failed_write_leaves_no_series() {
 #[test]
 fn crash_while_persisting_many_series_loses_none() {
     const SERIES: i64 = 3_000;
-    // A file has three effects and its directories five; the other test covers crashes before these.
+    // Writing a file takes three effects, and its directories five. Another test covers crashes during these.
     const FILE_EFFECTS: i64 = 3 + 5;
     let mut effect_count = FILE_EFFECTS;
     loop {
@@ -408,7 +408,7 @@ fn crash_while_persisting_many_series_loses_none() {
         }
         effect_count += 1;
     }
-    // A single part and the WAL would have two effects.
+    // With a single part, the catalog and the WAL would take only two effects.
     assert!(
         effect_count > FILE_EFFECTS + 2,
         "all in one part: {effect_count} effects"

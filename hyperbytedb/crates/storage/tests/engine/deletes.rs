@@ -39,7 +39,7 @@ fn deleted_days_are_removed_even_on_full_disk() {
     // Neither delete covers the whole next day.
     delete(&engine, "m", all, (DAY, DAY + HOUR)).unwrap();
     delete(&engine, "m", all, (DAY + HOUR + 1, 3 * DAY)).unwrap();
-    wait_until("all are gone, and their directories", || {
+    wait_until("all files and their directories are gone", || {
         fs::read_dir(&data).unwrap().count() == 0
     });
 }

@@ -1,4 +1,4 @@
-//! Tests the duration of drops.
+//! Tests that drops are fast.
 
 use std::time::{Duration, Instant};
 

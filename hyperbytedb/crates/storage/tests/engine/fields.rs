@@ -1,4 +1,4 @@
-//! Dropped fields: all values disappear at once, the type is free, and nothing that arrives late brings them back.
+//! Dropping a field hides all its values at once and frees its type. Late writes do not bring the values back.
 
 use std::path::Path;
 
@@ -87,10 +87,10 @@ fn dropped_field_disappears_at_once_and_frees_its_type() {
             write(&engine, batch("m", &[("a", 7, &[("f", float(5.0))])]));
         }
         engine.drop_fields("db", "m", &["f"]).unwrap();
-        for step in ["at once", "flushed", "merged", "forgotten", "restarted"] {
+        for step in ["at once", "flushed", "compacted", "purged", "restarted"] {
             match step {
-                "merged" => engine.compact(None).unwrap(),
-                "flushed" | "forgotten" => engine.flush().unwrap(),
+                "compacted" => engine.compact(None).unwrap(),
+                "flushed" | "purged" => engine.flush().unwrap(),
                 "restarted" => {
                     drop(engine);
                     engine = open(directory.path(), |_| {});
@@ -130,10 +130,10 @@ fn dropped_field_can_return_with_other_type_before_flush() {
         };
         let rejected = write(&engine, batch("m", &[("c", 2 * HOUR, &[("f", other)])]));
         assert!(rejected.dropped.reason.contains("field type conflict"));
-        for step in ["at once", "flushed", "merged", "restarted"] {
+        for step in ["at once", "flushed", "compacted", "restarted"] {
             match step {
                 "flushed" => engine.flush().unwrap(),
-                "merged" => engine.compact(None).unwrap(),
+                "compacted" => engine.compact(None).unwrap(),
                 "restarted" => {
                     drop(engine);
                     engine = open(directory.path(), |_| {});
@@ -193,10 +193,10 @@ fn late_replicated_writes_do_not_revive_dropped_field() {
     drop_field(&engine);
     write_replicated(&engine, "a", 2, &both_fields, 2);
     write_replicated(&engine, "late", 2, &both_fields[..1], 3);
-    for step in ["at once", "flushed", "merged", "restarted"] {
+    for step in ["at once", "flushed", "compacted", "restarted"] {
         match step {
             "flushed" => engine.flush().unwrap(),
-            "merged" => engine.compact(None).unwrap(),
+            "compacted" => engine.compact(None).unwrap(),
             "restarted" => {
                 drop(engine);
                 engine = open_node(directory.path());
@@ -229,13 +229,13 @@ fn values_newer_than_field_drop_survive_it() {
             let versioned = AtVersion(&engine, version(10));
             versioned.drop_fields("db", "m", &["f"]).unwrap();
             let expected = 1 + usize::from(writes_again);
-            for step in ["at once", "restarted", "merged"] {
+            for step in ["at once", "restarted", "compacted"] {
                 match step {
                     "restarted" => {
                         drop(engine);
                         engine = open_node(directory.path());
                     }
-                    "merged" => {
+                    "compacted" => {
                         engine.flush().unwrap();
                         engine.compact(None).unwrap();
                     }

@@ -37,7 +37,7 @@ fn corrupt_file_allows_start_and_can_be_deleted() {
     assert_eq!(visible_values_between(&engine, "m", DAY, i64::MAX).len(), 1);
     let _result = delete(&engine, "m", &SeriesPredicate::All, (0, DAY - 1));
     let data = directory.path().join("data");
-    wait_until("the damaged file is gone", || {
+    wait_until("the corrupt file is gone", || {
         list_files_recursively(&data).len() == 1
     });
     let series = || engine.with_schema(|schema| schema.series_count("db"));
@@ -48,7 +48,7 @@ fn corrupt_file_allows_start_and_can_be_deleted() {
 #[test]
 fn restored_file_is_readable_again() {
     let directory = tempfile::tempdir().unwrap();
-    // With a cache, its numbers would be returned without reading the file.
+    // With a page cache, the values would be returned without reading the file.
     let engine = open(directory.path(), |config| config.page_cache_bytes = 0);
     let fields: Vec<_> = (0..5_000_u64)
         .map(|index| [("v", float(index.wrapping_mul(0x9E37_79B9_7F4A_7C15) as f64))])
@@ -76,7 +76,7 @@ fn restored_file_is_readable_again() {
         files == 1 && first_error.contains(file.to_str().unwrap()),
         "{first_error}"
     );
-    // As copying programs do it: the copy is written under another name, then renamed.
+    // Restores the file as copy tools do: writes it under another name, then renames it.
     let copy = directory.path().join("copy");
     fs::write(&copy, intact).unwrap();
     fs::rename(copy, file).unwrap();

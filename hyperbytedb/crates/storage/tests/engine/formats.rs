@@ -17,7 +17,7 @@ fn fixture(format: &str) -> PathBuf {
     fixtures.join(format)
 }
 
-/// A copy of a fixture, which must not be changed itself.
+/// Copies a fixture, so that the original stays unchanged.
 pub fn copy_fixture(format: &str) -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
     copy(&fixture(format), directory.path());
@@ -99,9 +99,9 @@ fn format_1_directory_opens_works_and_reopens() {
 
 const DAY: i64 = 86_400 * SECOND;
 
-/// Creates the fixture of format 2, once. Files of eight days and more contain forty days of two hosts; ten days of one
-/// host were deleted and removed from them. Another delete is not applied to the files yet, and one point is only in
-/// the WAL.
+/// Generates the format 2 fixture; run only once. Files spanning eight days or more hold forty days of two hosts. Ten
+/// days of one host were deleted and purged from them. Another delete is not applied to the files yet, and one point is
+/// only in the WAL.
 #[test]
 #[ignore = "writes into the source tree"]
 fn generate_format_2_fixture() {
@@ -136,7 +136,7 @@ fn generate_format_2_fixture() {
     delete(&engine, "m", &host_predicate("b"), (BASE_TIME, BASE_TIME)).unwrap();
     write(&engine, batch("late", &[("a", 1, &fields)]));
     drop(engine);
-    // Files that RocksDB creates anew.
+    // Removes the files that RocksDB recreates.
     for database in ["meta", "wal"] {
         for entry in fs::read_dir(directory.join(database)).unwrap() {
             let entry = entry.unwrap();
@@ -200,8 +200,8 @@ fn newer_catalog_format_is_rejected() {
     assert!(error.to_string().contains("newer version"));
 }
 
-/// The last version before renames wrote the fixture, and was killed: two integers in a file beside a dropped field, and
-/// a third one only in the WAL.
+/// The fixture was written by the last version without renames, which was then killed. A file holds two integers and a
+/// dropped field; a third integer is only in the WAL.
 #[test]
 fn format_3_upgrades_to_5_on_first_rename() {
     let directory = copy_fixture("format-3");
@@ -231,9 +231,9 @@ fn format_3_upgrades_to_5_on_first_rename() {
     assert_eq!(format(), b"5");
 }
 
-/// The last version that kept renames in the record of their database wrote the fixture, and was killed. The database
-/// `first` became `db`. Its measurement `a` became `b` and then `c`, whose field was altered to float; the old name `b`
-/// was freed. `x` became `y`. The value 3 of `c` is only in the WAL.
+/// The fixture was written by the last version that stored renames in the database record, which was then killed. The
+/// database `first` became `db`. Its measurement `a` became `b` and then `c`, whose field was altered to float; the old
+/// name `b` was freed. `x` became `y`. The value 3 of `c` is only in the WAL.
 #[test]
 fn format_4_upgrade_keeps_names_types_and_forwarding() {
     let directory = copy_fixture("format-4");

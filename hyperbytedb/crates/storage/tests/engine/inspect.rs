@@ -62,7 +62,7 @@ fn inspection_does_not_disturb_running_engine() {
     assert_eq!(files(&inspector), (3, 2));
     let catalog = inspector.catalog().unwrap();
     let tombstone = &catalog.databases[0].tombstones[0];
-    assert_eq!(tombstone.files, 2, "of m alone");
+    assert_eq!(tombstone.files, 2, "only files of m");
     assert_eq!(engine.usage(|_| true)[0].policies[0].usage.files, 3);
     assert!(
         verify_files(&inspector)

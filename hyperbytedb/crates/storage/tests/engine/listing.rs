@@ -1,4 +1,4 @@
-//! Lists files for other programs, with the time up to which they are exact.
+//! Listing data files for external programs, with the time up to which the files alone give exact results.
 
 use storage::FileList;
 
@@ -20,7 +20,11 @@ fn listing_is_exact_until_unflushed_overlap_or_delete() {
         point("a", day * DAY + 10);
         point("b", day * DAY + 20);
     }
-    assert_eq!(list(all_time).exact_until, Some(10), "all is in memory");
+    assert_eq!(
+        list(all_time).exact_until,
+        Some(10),
+        "all points are in memory"
+    );
     engine.flush().unwrap();
     let listed = list(all_time);
     assert_eq!((listed.files.len(), listed.exact_until), (4, None));

@@ -1,4 +1,4 @@
-//! Migrated points stay below everything that clients do, through flushes, compactions and restarts.
+//! Client writes and deletes override migrated points, across flushes, compactions and restarts.
 
 use std::collections::BTreeMap;
 
@@ -121,7 +121,7 @@ fn check_history(seed: u64) {
         })
         .unwrap();
     let mut source = VisibleValues::new();
-    // What clients have left of each value: `None` after a delete.
+    // The last client change to each value: `None` for a delete.
     let mut edits = BTreeMap::new();
     run_migration(&engine, &source);
     for number in 0..60 {
@@ -188,7 +188,7 @@ fn check_history(seed: u64) {
     assert_eq!(
         stored_values(&open()),
         expected,
-        "seed {seed}, after the end"
+        "seed {seed}, after closing the migration"
     );
 }
 
@@ -197,8 +197,8 @@ fn random_history_ends_as_source_plus_client_changes() {
     (1..=12).for_each(check_history);
 }
 
-/// The last version before migrations wrote the fixture, and was killed. A file has the values 1 and 2 of a measurement
-/// that was renamed to `m`, and a tombstone hides the first. The value 3 is only in the WAL.
+/// The fixture was written by the last version without migrations, which was then killed. A file has the values 1 and 2
+/// of a measurement that was renamed to `m`, and a tombstone hides the first. The value 3 is only in the WAL.
 #[test]
 fn format_5_delete_is_retained_and_spares_migrated_points() {
     let directory = copy_fixture("format-5");

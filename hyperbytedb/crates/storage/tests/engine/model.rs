@@ -1,10 +1,10 @@
-//! Compares random histories of a node with a map in memory. A history has writes in order, late and repeated, deletes
-//! of all kinds, changed policies, clocks that advance and jump, flushes, all kinds of compactions, views held during
-//! these, stops before any effect, and restarts. Other steps may run in the middle of a flush or a compaction. The
-//! visible points must always match the map.
+//! Compares random histories of a node with an in-memory model. A history has in-order, late and repeated writes,
+//! deletes of all kinds, policy changes, clocks that advance and jump, flushes, all kinds of compactions, views held
+//! during these, crashes before any effect, and restarts. Other steps may run in the middle of a flush or a compaction.
+//! The visible points must always match the model.
 //!
 //! `MODEL_SEEDS` sets the number of histories, `TEST_SEED` the first seed, and `MODEL_STEPS` the steps of each. The
-//! same histories must notice if the engine breaks any of the rules for compaction.
+//! same histories must detect a violation of any compaction invariant.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -82,7 +82,7 @@ enum HistoryStep {
     Flush,
     /// Runs other changes in the middle of a flush.
     FlushWith(Vec<ModelChange>),
-    /// As the engine runs it automatically.
+    /// Runs the compactions that are due, as the background thread would.
     AutoCompact,
     Compact,
     CompactWith(Vec<ModelChange>),
@@ -243,7 +243,7 @@ impl Model {
         }
     }
 
-    /// Describes the difference to the visible points, if any.
+    /// Compares the model with the visible points, and describes the first difference.
     fn check(&mut self, visible: &PointMap, now: i64) -> Result<(), String> {
         self.expire(now);
         for (key, value) in &self.points {
@@ -281,10 +281,10 @@ fn field_value(field: usize, value: i64) -> Value {
 
 type Interruption = Box<dyn FnOnce() + Send>;
 
-/// Stops all effects after a number of them, runs other changes in the middle of one, and breaks a rule.
+/// Injects faults: fails effects after a given count, runs changes between effects, and violates an invariant.
 struct ModelFaults {
     effects_left: AtomicI64,
-    /// Runs before a later effect on a file, after the given number of them.
+    /// A callback that runs after the given number of file effects.
     interruption: Mutex<Option<(i64, Interruption)>>,
     broken_rule: Option<Invariant>,
 }
@@ -326,7 +326,7 @@ struct ModelRun<'a> {
     jumps: u32,
     engine: Option<Arc<Engine>>,
     model: Arc<Mutex<Model>>,
-    /// With the points visible at that time; later deletes may hide some of them.
+    /// Held views, each with the points that were visible when it was opened; later deletes may hide some.
     views: Vec<(ReadView, PointMap)>,
 }
 
@@ -493,7 +493,7 @@ impl ModelRun<'_> {
         Ok(visible)
     }
 
-    /// Checks that the visible points are right, and that the index has exactly their series.
+    /// Checks that the visible points are correct, and that the index has exactly their series.
     fn check(&self) -> Result<(), String> {
         let visible = self.visible_points()?;
         self.model.lock().check(&visible, self.now())?;
@@ -648,8 +648,8 @@ impl ModelRun<'_> {
         let visible = self.visible_points()?;
         let mut model_after = self.model.lock().clone();
         model_after.apply(&change, self.now());
-        // The change may have been applied although it failed: dropping a measurement and searching for series without
-        // points come after it.
+        // A failed change may still have been applied, since the failure can occur in its later steps: dropping the
+        // measurement or searching for empty series.
         if model_after.check(&visible, self.now()).is_ok() {
             *self.model.lock() = model_after;
         }

@@ -1,4 +1,4 @@
-//! Sources that overlap in time are merged only while they may have a point in common.
+//! Sources that overlap in time are merged only if they may have a point in common.
 
 use storage::{Engine, Result};
 

@@ -72,7 +72,7 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
 }
 
 fn inode(path: &Path) -> u64 {
-    // An inode of a removed file matches no other.
+    // A removed file gets inode 0, which matches no other.
     fs::symlink_metadata(path).map_or(0, |metadata| metadata.ino())
 }
 
@@ -82,7 +82,7 @@ fn logs(database: &Path) -> Vec<PathBuf> {
     logs
 }
 
-/// A length between the two, often equal to one of them.
+/// A random length between `durable` and `written`, often equal to one of them.
 fn surviving_length(dice: &mut SplitMixRng, durable: u64, written: u64) -> u64 {
     match dice.below(3) {
         0 => durable,

@@ -132,7 +132,7 @@ fn writes_racing_field_drops_succeed_and_list_field() {
             let is_listed = tables.iter().any(|table| !table.fields().is_empty());
             assert!(
                 is_listed || visible.is_empty(),
-                "{} values of no field",
+                "{} values are visible but no field is listed",
                 visible.len()
             );
         },

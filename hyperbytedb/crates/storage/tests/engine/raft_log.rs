@@ -1,4 +1,4 @@
-//! Applies changes in the order of the Raft log. Each is applied exactly once, whatever stops the node, and the
+//! Applies changes in the order of the Raft log. Each is applied exactly once, even if the node crashes, and the
 //! catalog changes together with its Raft index.
 
 use std::path::Path;
@@ -195,7 +195,7 @@ fn schema(engine: &Engine) -> String {
         let tombstones: Vec<_> = tombstones
             .map(|entry| {
                 let mut tombstone = entry.tombstone.clone();
-                // These numbers belong to this node alone.
+                // These numbers are local to each node.
                 (tombstone.seq, tombstone.wal_position) = (0, 0);
                 tombstone
             })
@@ -215,7 +215,7 @@ fn same_entries_give_same_schema_and_apply_once() {
         rejected_count += usize::from(outcome.is_some());
         assert_eq!(engine.applied().index, entry.index);
         let expected_schema = schema(&engine);
-        // Repeats the request, at its own position and at another one.
+        // Applying the same entry again changes nothing.
         assert_eq!(engine.apply(&entry).unwrap(), outcome);
         assert_eq!(schema(&engine), expected_schema);
         other.apply(&entry).unwrap();
@@ -262,7 +262,7 @@ fn no_op_statement_keeps_schema_index() {
         let applied = engine.applied();
         assert_eq!((applied.index, applied.schema_index), (index, 1));
     }
-    // Its progress would interrupt comparisons again and again.
+    // Backfill steps do not change it either, since their progress would keep interrupting anti-entropy.
     let entries = entries();
     let is_backfill = |entry: &&RaftEntry| {
         matches!(
@@ -369,7 +369,7 @@ fn installed_snapshot_reproduces_schema_exactly() {
             assert_eq!(
                 visible_values(&other, "m").len(),
                 0,
-                "deleted by what it had missed"
+                "hidden by a delete in the snapshot"
             );
             assert_eq!(visible_values(&other, "n").len(), 1);
         }
@@ -388,7 +388,7 @@ fn installed_snapshot_reproduces_schema_exactly() {
     }
 }
 
-/// Entries of other nodes wait for a Raft index, and are left out if their database does not exist there.
+/// Entries of other nodes wait for a Raft index, and are dropped if their database does not exist at that index.
 #[test]
 fn applied_index_is_published_after_change_is_visible() {
     let directory = tempfile::tempdir().unwrap();

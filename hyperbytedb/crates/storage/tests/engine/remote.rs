@@ -1,4 +1,4 @@
-//! Files that are no longer on this disk because a bucket has them.
+//! Files that were evicted from the local disk and are read from a bucket.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

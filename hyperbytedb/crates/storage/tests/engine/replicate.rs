@@ -70,8 +70,8 @@ fn stored_watermark(outcome: storage::Result<ReplicateResult>) -> u64 {
     }
 }
 
-/// A point whose only field is called time is not stored, and only a node without a cluster registers its series: other
-/// nodes would not learn of it.
+/// A point whose only field is named `time` is not stored. Only a standalone node registers its series, since peers
+/// would not learn of it.
 #[test]
 fn fieldless_point_registers_series_only_without_cluster() {
     for (in_cluster, expected) in [(false, 1), (true, 0)] {
@@ -135,7 +135,7 @@ fn wal_retains_unacknowledged_entries() {
     assert_eq!(
         visible_values(&engine, "m").len(),
         2,
-        "and nothing is there twice"
+        "no point is duplicated"
     );
     engine.acknowledge(1).unwrap();
     assert_eq!(engine.positions().truncated, 0);
@@ -262,7 +262,7 @@ fn corrupt_or_misordered_request_is_rejected_entirely() {
     let mut out_of_range = request(&sender, 0, 3, false);
     out_of_range.through = 2;
     assert_rejected(out_of_range);
-    // Entries that the receiver got from the sender must not return as its own.
+    // Entries that the receiver got from the sender must not appear as its local entries.
     block_on(receiver.replicate(request(&sender, 0, 3, false))).unwrap();
     assert_eq!(local_entries(&receiver, 0), []);
 }

@@ -93,7 +93,7 @@ impl TestNode {
         )
     }
 
-    /// The earliest point in a file, and the number of files.
+    /// The earliest time in any file of a policy, and the number of its files.
     fn files(&self, policy: &str) -> (Option<i64>, usize) {
         let tables = self.engine.with_schema(|schema| schema.tables(Some("db")));
         let tables = tables.iter().filter(|table| table.name().policy == policy);
@@ -200,7 +200,7 @@ fn forward_clock_jump_expires_nothing_until_confirmed() {
     node.engine.expire().unwrap();
     assert!(!node.engine.status().clock_suspect);
     assert_eq!(node.visible_values("p", "m").len(), 1);
-    // The clock jumps again and stays there, and an operator confirms that it is right.
+    // The clock jumps again and stays there, and an operator confirms that it is correct.
     node.clock.0.fetch_add(100 * DAY, Ordering::Relaxed);
     node.engine.expire().unwrap();
     assert_eq!(node.files("p").1, 1);
@@ -209,7 +209,7 @@ fn forward_clock_jump_expires_nothing_until_confirmed() {
     assert_eq!(node.files("p").1, 0);
 }
 
-/// A node with a point in a file of a policy of seven days.
+/// A node with one flushed point in a 7-day policy.
 fn node_with_a_point(directory: &Path) -> TestNode {
     let node = TestNode::open(directory, NOON, |_| {});
     node.create_policy("p", 7 * DAY);
@@ -280,7 +280,7 @@ fn expired_series_and_measurements_are_removed_per_policy() {
     node.engine.flush().unwrap();
     node.advance(DAY);
     node.write("day", "m", "b", node.now());
-    // A write before the engine has noticed that the old points are gone.
+    // That write arrived before the engine removed the expired points.
     node.advance(2 * HOUR);
     node.engine.expire().unwrap();
     assert_eq!(node.series_count("day", "m"), Some(1));
@@ -305,8 +305,7 @@ fn expired_series_and_measurements_are_removed_per_policy() {
     assert_eq!(node.series_count("day", "n"), Some(1));
 }
 
-/// A file of eight days stays while some of them have expired, but when it is rewritten, the expired points are left
-/// out.
+/// An eight-day file is kept while only some of its days have expired, but a rewrite omits the expired points.
 #[test]
 fn compaction_drops_expired_points() {
     let directory = tempfile::tempdir().unwrap();
@@ -345,7 +344,7 @@ fn continuous_queries_see_all_retained_points() {
     let directory = tempfile::tempdir().unwrap();
     let node = TestNode::open(directory.path(), NOON, |_| {});
     node.create_policy("day", DAY);
-    // The first point of a day that is computed after the day has ended.
+    // The first point of a day, which a continuous query aggregates after the day has ended.
     node.write("day", "m", "a", NOON);
     node.advance(DAY + 5 * MINUTE);
     let rows = |all_retained: bool| node.rows("day", "m", all_retained);

@@ -26,7 +26,7 @@ const STEP_NS: i64 = 1_000_000;
 const FORWARD_NS: i64 = 20 * STEP_NS;
 const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 
-/// The schema of the model after a change. A measurement is a number.
+/// The schema of the model after a change. Measurements are identified by numbers.
 #[derive(Clone, Default)]
 struct ModelSchema {
     database: String,
@@ -182,7 +182,7 @@ impl Simulation {
             field_type,
         };
         let report = block_on(engine.write(WriteRequest {
-            // Its first name, which is forwarded for ever.
+            // The database's original name, which is forwarded forever.
             database: "db".into(),
             policy: None,
             batch: batch(
@@ -279,7 +279,7 @@ impl Simulation {
         })
     }
 
-    /// Gives a node the WAL entries of the nodes whose schema it has.
+    /// Replicates to a node the WAL entries of all peers whose schema is not ahead of its own.
     fn replicate(&self, node_index: usize) {
         let engine = &self.engines[node_index];
         for (node, other) in (1..).zip(&self.engines) {
@@ -301,7 +301,7 @@ impl Simulation {
         }
     }
 
-    /// Gives a node all rows of the others, as anti-entropy does.
+    /// Copies all rows of the other nodes to a node, as anti-entropy does.
     fn repair(&self, node_index: usize) {
         for other in &self.engines {
             other.flush().unwrap();
@@ -384,7 +384,7 @@ fn nodes_converge_despite_delayed_schema_changes() {
     for seed in seeds("DAMAGE_SEEDS", 40) {
         let mut simulation = Simulation::new(seed, 3);
         (0..STEPS).for_each(|number| simulation.step(number));
-        // Before this node knows the last names.
+        // Repairs this node before it has seen the latest renames.
         simulation.repair(2);
         (0..3).for_each(|node_index| simulation.catch_up(node_index));
         for (node_index, engine) in simulation.engines.iter().enumerate() {

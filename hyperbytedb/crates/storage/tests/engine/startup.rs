@@ -1,4 +1,4 @@
-//! Starts with one directory lost, or taken from another node.
+//! Startup when a directory is lost or comes from another node.
 
 use std::fs;
 
@@ -73,7 +73,7 @@ fn recovered_catalog_discards_peer_watermarks() {
     let config = EngineConfig::in_directory(directories[1].path());
     recover(&config).unwrap();
     let receiver = open(directories[1].path(), in_cluster(2));
-    // The information from before the remaining WAL entries is lost.
+    // The watermarks cannot be rebuilt from the remaining WAL entries alone.
     assert!(receiver.watermarks().is_empty());
     assert_eq!(visible_values(&receiver, "m"), visible_values(&sender, "m"));
 }

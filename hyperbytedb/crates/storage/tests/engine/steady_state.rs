@@ -13,7 +13,7 @@ use crate::common::{ManualClocks, batch, block_on, float, list_files_recursively
 
 const MINUTE: i64 = 60_000_000_000;
 const HOUR: i64 = 60 * MINUTE;
-/// Set if the test has a process of its own, since other tests have files and threads, too.
+/// Set when the test runs in its own process, so that the files and threads of other tests are not counted.
 const OWN_PROCESS_ENV: &str = "FLAT_ALONE";
 
 /// The values that must not grow.
@@ -62,7 +62,7 @@ impl ResourceUsage {
         }
     }
 
-    /// Returns true if it is no larger, apart from normal fluctuation.
+    /// Returns true if this usage does not exceed `other`, apart from normal fluctuation.
     fn is_within(self, other: Self) -> bool {
         self.bytes <= other.bytes + other.bytes / 5
             && self.files <= other.files + 2

@@ -56,7 +56,7 @@ fn bad_wal_sector_loses_only_its_block_and_is_reported() {
     assert_eq!(point_count + lost, POINTS as u64);
     let copy = engine.corrupt_wal_copy().unwrap();
     drop(engine);
-    // The report stays until somebody has handled it.
+    // The corruption is reported until an operator removes the copy.
     let engine = open(&node_dir, |_| {});
     assert_eq!(engine.corrupt_wal_copy(), Some(copy.clone()));
     fs::remove_file(copy).unwrap();
@@ -64,8 +64,8 @@ fn bad_wal_sector_loses_only_its_block_and_is_reported() {
     assert_eq!(visible_values(&engine, "m").len() as u64, point_count);
 }
 
-/// Corrupts a file of the WAL in a random way, and returns a description. The last entries stay, since a WAL without
-/// them looks the same as after a power loss before they were acknowledged.
+/// Corrupts a WAL file in a random way, and returns a description. Leaves the last entries intact, since losing them
+/// looks like a power loss before they were acknowledged.
 fn corrupt_randomly(rng: &mut SplitMixRng, directory: &Path) -> String {
     const SECTOR: usize = 512;
     let files = rocksdb_files(&directory.join("wal"));

@@ -375,7 +375,7 @@ fn dropped_file_is_removed_after_last_view_closes() {
     drop(view);
     // Dropping the engine waits for the purger.
     drop(engine);
-    assert!(!path.exists(), "the file stays for ever");
+    assert!(!path.exists(), "the file was never removed");
 }
 
 #[test]
@@ -422,14 +422,14 @@ fn tombstones_are_dropped_once_they_hide_nothing() {
     assert_eq!(
         tombstone_count(&engine),
         0,
-        "all that they hide has left the WAL and memory"
+        "nothing that they hide is left in the WAL or in memory"
     );
     delete(&engine, "n", &host_predicate("a"), (0, 3)).unwrap();
     engine.flush().unwrap();
     assert_eq!(
         tombstone_count(&engine),
         1,
-        "a file still has what it hides"
+        "a file still has points that it hides"
     );
     assert_eq!(visible_values(&engine, "n").len(), 16);
     drop(engine);

@@ -10,7 +10,7 @@ use crate::migrate_model::session::Login;
 use crate::migrate_model::state::Schema;
 
 impl Scenario {
-    /// Tests the ledger itself: without a migration, it must predict what InfluxDB answers.
+    /// Tests the ledger itself: without a migration, it must predict what InfluxDB returns.
     pub fn check_old(&self) {
         let schema = Schema::read(self.old());
         let mut values = schema.read_values(self.old());
@@ -23,7 +23,7 @@ impl Scenario {
         );
     }
 
-    /// Checks each node after `finish`, and again after a compaction and a crash, which must not bring anything back.
+    /// Checks each node after `finish`, and again after a compaction and a crash, which must not restore deleted data.
     pub fn check(&mut self) {
         let ledger = Ledger::from_changes(self.old_changes.iter().chain(&self.new_changes));
         self.check_nodes(&ledger);
@@ -57,7 +57,7 @@ impl Scenario {
         }
     }
 
-    /// Of all passwords that a user ever had on either side, only the ledger's logs in.
+    /// Of all passwords that a user ever had on either side, only the one in the ledger is accepted.
     fn check_logins(&self, ledger: &Ledger) {
         let changes = self.old_changes.iter().chain(&self.new_changes);
         let logins: BTreeSet<(&str, &str)> = changes.filter_map(new_password).collect();

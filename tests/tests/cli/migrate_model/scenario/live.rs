@@ -1,4 +1,4 @@
-//! A database that random changes leave alone. It gets events with the current time on both sides, and has a
+//! A database that the random changes do not touch. Both sides write events with the current time to it, and it has a
 //! continuous query and a subscriber on the old server.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,7 +102,7 @@ impl Scenario {
         });
     }
 
-    /// The nodes have delivered what clients wrote to them, and neither migrated points nor copies.
+    /// Checks that the nodes delivered exactly what clients wrote to them: no migrated points and no shadow copies.
     pub fn check_subscriber(&self) {
         let written = self.new_changes.iter().flat_map(|change| match change {
             Change::Write(write) if write.database == DATABASE => write.lines(),
@@ -136,7 +136,7 @@ impl Scenario {
     }
 }
 
-/// The node has the old server's continuous query and subscription, and not the subscriptions that sent the copies.
+/// Expects the old server's continuous query and subscription on the node, but no shadow subscriptions.
 pub fn service_differences(session: Session) -> Vec<String> {
     let services = [
         ("SHOW CONTINUOUS QUERIES", 0, "sums"),

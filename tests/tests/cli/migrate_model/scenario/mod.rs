@@ -34,7 +34,7 @@ struct Scenario {
     old: Option<InfluxDb>,
     old_has_auth: bool,
     target: Target,
-    /// InfluxDB sends its copies through it to the first node; `None` if it sends them directly.
+    /// Carries InfluxDB's shadow copies to the first node; `None` if InfluxDB sends them directly.
     proxy: Option<FaultProxy>,
     subscriber: Subscriber,
     /// The changes that each side has acknowledged.
@@ -45,14 +45,14 @@ struct Scenario {
     backups: TempDir,
     /// A backup that no run has read yet, and that is newer than the source of the last run.
     unread_backup: Option<Backup>,
-    /// The backup that the earliest run has read.
+    /// The backup that the first run read.
     first_backup: Option<Backup>,
-    /// The second since 1970 in which the source of the last complete run was made.
+    /// The Unix time, in seconds, at which the source of the last complete run was captured.
     last_source_second: i64,
     last_run_time: Duration,
 }
 
-/// What happened, printed if the test fails.
+/// The steps of a scenario, printed if the test fails.
 struct History {
     start: Instant,
     lines: Vec<String>,
@@ -129,7 +129,7 @@ impl Scenario {
         }
     }
 
-    /// A node that runs; starts the only node if it is stopped.
+    /// Picks a running node. Starts the only node first if it is stopped.
     fn any_node(&mut self) -> usize {
         if self.target.running().is_empty() {
             self.start_nodes();
@@ -185,7 +185,7 @@ impl Scenario {
         self.create_live_database();
     }
 
-    /// What clients do before the migration opens. They delete nothing, because that would not hide the old points.
+    /// Makes client changes before the migration opens. There are no deletes: they would not hide migrated points.
     fn populate_new(&mut self) {
         self.new_changes.push(create_admin(target::ADMIN));
         if self.generator.one_in(3) {
@@ -247,15 +247,15 @@ impl Scenario {
         let Some(proxy) = &self.proxy else { return };
         match self.generator.random.below(4) {
             0 | 1 => {
-                self.history.record("hold copies back");
+                self.history.record("block shadow copies");
                 proxy.set(LinkFaults::BLOCKED, LinkFaults::default());
             }
             2 => {
-                self.history.record("deliver the copies that wait");
+                self.history.record("deliver pending shadow copies");
                 proxy.heal();
             }
             _ => {
-                self.history.record("drop the copies that wait");
+                self.history.record("drop pending shadow copies");
                 proxy.reset();
                 proxy.heal();
             }
@@ -287,12 +287,12 @@ impl Scenario {
         self.target.compact(node);
     }
 
-    /// Returns InfluxDB's directory.
+    /// Stops InfluxDB and returns its directory.
     fn stop_old(&mut self) -> TempDir {
         self.check_old();
         self.history.record("stop InfluxDB");
         let directory = self.old.take().unwrap().stop();
-        // Copies cannot arrive from a stopped server.
+        // Shadow copies cannot arrive from a stopped server.
         self.proxy = None;
         directory
     }

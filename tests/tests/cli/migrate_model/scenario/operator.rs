@@ -15,13 +15,13 @@ use crate::migrate_model::session::CommandOutcome;
 #[derive(Debug, Clone)]
 pub struct Backup {
     path: PathBuf,
-    /// The seconds since 1970 in which it was begun and completed.
+    /// The Unix times, in seconds, at which the backup started and completed.
     first_second: i64,
     last_second: i64,
 }
 
 impl Scenario {
-    /// The first step. Whether a killed one has opened the migration is unknown, so clients wait until one is complete.
+    /// The first step. A killed run may or may not have opened the migration, so clients wait for a complete one.
     pub fn open_migration(&mut self) {
         if !self.generator.one_in(4) {
             return self.subscribe();
@@ -74,7 +74,7 @@ impl Scenario {
             return;
         }
         let mut outcome = self.run_with_concurrent_clients(source, &[]).0;
-        // A backup cannot tell a shard that deletes have emptied from one that was left out.
+        // A backup cannot distinguish a shard that deletes have emptied from one that was left out.
         let option = "--missing-shards-are-empty";
         if outcome.status == Some(3) && outcome.text.contains(option) {
             outcome = self.run_with_concurrent_clients(source, &[option]).0;
@@ -115,7 +115,7 @@ impl Scenario {
         }
     }
 
-    /// The last steps, while clients go on using the new side.
+    /// Runs the last steps while clients keep using the new side.
     pub fn finish(&mut self, directory: &Path) {
         let source = directory.to_str().unwrap();
         self.change_new();
@@ -133,7 +133,7 @@ impl Scenario {
             self.stop_random_node();
         }
         self.start_nodes();
-        // The continuous query computes only intervals that are over.
+        // The continuous query computes only intervals that have ended.
         wait_for_next_second();
         if self.generator.one_in(2) {
             self.target.wait_in_sync();

@@ -48,7 +48,7 @@ pub fn directory_key(names: &[&str]) -> String {
     key
 }
 
-/// The start of a date and of the next one, in nanoseconds, limited to the times that points can have.
+/// The start of a date and of the next one, in nanoseconds, clamped to the range of timestamps.
 pub fn day_range(date: &str) -> (i64, i64) {
     let days = i64::from(
         date.parse::<NaiveDate>()

@@ -1,11 +1,11 @@
 //! Decides which columns the files of one measurement must have, so that engines can combine them by name.
 //!
 //! Files are written at different times, and meanwhile a field may change its type, or lose its name to another column.
-//! The rule for a copy is that a name has one type and one tag or field in all files. A file may lack columns.
+//! Within an export, a column name must mean the same type and tag or field in all files. A file may lack columns.
 //!
-//! The node's current columns come first. Tags and fields that only files still have keep the type that they have in the
-//! newest such file, and its name if that is free. Values that cannot be converted to the type of their field stay in a
-//! column of their own, such as `v_float`.
+//! The node's current columns take precedence. Tags and fields that exist only in exported files keep their type from
+//! the newest such file, and also their name if it is free. Values that cannot be converted to the type of their field
+//! stay in a separate column, such as `v_float`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -14,7 +14,7 @@ use export_formats::{ColumnSource, ColumnType, ExportColumn, TakenNames};
 /// The columns that the files of a measurement may have.
 #[derive(Debug)]
 pub struct ColumnLayout {
-    /// The columns of a file that the node writes now.
+    /// The columns that the node would export now.
     current: Vec<ExportColumn>,
     /// The main column of each tag and field.
     main: BTreeMap<ColumnSource, ExportColumn>,
@@ -69,7 +69,7 @@ impl ColumnLayout {
         }
     }
 
-    /// The columns of a file that the node writes now.
+    /// The columns that the node would export now.
     pub fn current(&self) -> &[ExportColumn] {
         &self.current
     }
@@ -113,10 +113,10 @@ fn case_variants(columns: &[ExportColumn]) -> Vec<Vec<String>> {
     groups.filter(|names| names.len() > 1).collect()
 }
 
-/// Works out the tags and fields of a file from a version that did not record them.
+/// Infers the tags and fields of a file written by a version that did not record them.
 ///
-/// Such a file has `time`, the tags, and then the fields. A tag is in `tag_KEY` if another column has its key. That
-/// leaves the strings after the last certain tag, which may be either; the node's current columns decide.
+/// Such a file has `time`, the tags, and then the fields. A tag is named `tag_KEY` if another column uses its key.
+/// String columns after the last definite tag could be tags or fields; the node's current columns decide.
 pub fn infer_columns(file: &[(String, ColumnType)], current: &[ExportColumn]) -> Vec<ExportColumn> {
     let is_current = |source: ColumnSource| current.iter().any(|column| column.source == source);
     let mut previous_tag: Option<&str> = None;

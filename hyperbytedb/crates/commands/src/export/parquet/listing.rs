@@ -13,7 +13,7 @@ pub struct NodeListing {
     /// The creation version of the database.
     pub created: u64,
     pub days: Vec<ListedDay>,
-    /// The first date with points that are kept, by policy.
+    /// The first date with retained points, by policy.
     #[serde(rename = "kept_since")]
     pub retained_since: BTreeMap<String, Option<String>>,
     /// Nodes of earlier versions do not send it.
@@ -33,7 +33,7 @@ pub struct ListedDay {
     pub policy: String,
     pub measurement: String,
     pub date: String,
-    /// The points are unchanged as long as this value is.
+    /// A fingerprint that changes whenever the day's points change.
     pub state: String,
 }
 
@@ -49,7 +49,7 @@ impl ListedDay {
 }
 
 impl NodeListing {
-    /// If a policy was dropped since an export saw it, the time before which its points may have expired until then.
+    /// The expiry cutoff of a policy that was dropped since the last export: earlier points may have expired.
     pub fn expired_before_drop(
         &self,
         policy: &str,

@@ -1,8 +1,8 @@
-//! Combines the copy's file of a day that has begun to expire with the points that the node has for that day.
+//! Merges the exported file of a partly expired day with the points that the node still has for that day.
 //!
-//! From the time of expiry on, the node's points replace those of the copy. An earlier point or value that the node
-//! lacks may have expired, so it stays. Rows are streamed, but the keys of the node's earlier points are in memory.
-//! It has such points only after a policy was lengthened.
+//! From the expiry cutoff on, the node's points replace the exported ones. An earlier point or value that the node
+//! lacks may have expired, so it is retained. Rows are streamed, but the keys of the node's points before the cutoff
+//! are held in memory. The node has such points only after a retention policy was extended.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File};
@@ -40,11 +40,11 @@ pub enum RetainedRows {
 struct KeyMatches {
     /// Their positions in the node's file.
     node_rows: Vec<usize>,
-    /// The number of those in the copy's file that have not been visited.
+    /// The number of such rows in the exported file that have not been visited yet.
     unvisited_copy_rows: usize,
 }
 
-/// The merge of two files, where the columns of the copy's file begin with those of the node's.
+/// Merges an exported file with the node's file. The node's columns are a prefix of the exported file's columns.
 struct FileMerge<'a> {
     columns: &'a [ExportColumn],
     schema: SchemaRef,
@@ -52,8 +52,8 @@ struct FileMerge<'a> {
     node_file: &'a Path,
 }
 
-/// Adds the rows of the file `old` before a time, in nanoseconds, to the file `target`. `target` has the node's points
-/// if `is_downloaded`, and is replaced otherwise. `current` is as for [`read_columns`].
+/// Adds the rows of the file `old` with times before `before_ns` to the file `target`. If `is_downloaded`, `target`
+/// holds the node's points; otherwise it is overwritten. `current` is passed to [`read_columns`].
 pub fn retain_expired_points(
     old: &Path,
     before_ns: i64,
@@ -243,7 +243,7 @@ type NodeRows = (
     BTreeMap<ColumnSource, Vec<bool>>,
 );
 
-/// Replaces the values at some positions of a file by rows of other arrays. `first_row` is the position of `values`.
+/// Overwrites entries of `values` with `additions`, which are keyed by row in the file. `values` starts at `first_row`.
 fn add_values(
     values: &ArrayRef,
     first_row: usize,

@@ -150,7 +150,7 @@ fn map_columns(
             None => mappings.push((target, vec![index])),
         }
     }
-    // An empty column may be what gives a dropped field its type. Without it, the next export would find another layout.
+    // An empty column may define the type of a dropped field. Without it, the next export would get another layout.
     for column in columns {
         if let Some(main) = layout.main_column(&column.source)
             && main.column_type == column.column_type

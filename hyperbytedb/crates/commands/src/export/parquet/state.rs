@@ -19,12 +19,12 @@ const STATE_KEY: &str = "_export.json";
 pub struct ExportState {
     /// The `--timestamps` of the last export. Only earlier versions read it, and they require it.
     pub timestamps: String,
-    /// The exported days by key, with the state of their points at the time; empty if it is unknown.
+    /// The exported days by key, each with the fingerprint of its points at export time (empty if unknown).
     pub days: BTreeMap<String, String>,
-    /// Days of which any point may have expired in the node. Their files keep their points.
+    /// Days in which all points may have expired on the node. Their files keep their points.
     #[serde(default)]
     pub expired: BTreeSet<String>,
-    /// Days of which the points before a time, in nanoseconds, may have expired. Their files keep these points.
+    /// Days in which the points before a cutoff, in nanoseconds, may have expired. Their files keep these points.
     #[serde(default)]
     pub partly_expired: BTreeMap<String, i64>,
     /// The creation versions of the exported databases.

@@ -1,4 +1,4 @@
-//! CSV that InfluxDB and HyperbyteDB write, and the annotations of `influx write`.
+//! Tests for the CSV that InfluxDB and HyperbyteDB write, and for the annotations of `influx write`.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Rows that replace each other.
+//! Tests for rows that overwrite each other.
 
 use std::collections::{HashMap, HashSet};
 

@@ -1,6 +1,6 @@
 //! Random tables in random notations are imported exactly, or rejected before anything is stored.
 //!
-//! The writer shares no code with the reader: chrono formats the times, and the decoder of the server reads the result.
+//! The writer shares no code with the reader: chrono formats the times, and the server's decoder reads the result.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::*;
 
-/// The value of each tag, time and field, in its debug format.
+/// The debug-formatted value for each combination of tag, time and field.
 type Values = BTreeMap<(String, i64, String), String>;
 
 /// Zones, each with a time at which its clocks are set back.
@@ -160,7 +160,7 @@ fn random_style(rng: &mut StdRng, zone: &str, pattern: &'static str) -> CsvStyle
     }
 }
 
-/// The series and times of the rows, sorted either way by time or by series.
+/// The series and times of the rows, sorted by time or by series, ascending or descending.
 fn random_keys(rng: &mut StdRng, clock_change: i64, resolution: i64) -> Vec<(&'static str, i64)> {
     let steps = [1, 900, 1800, 3600, 86_400 * 5].map(|step: i64| step.max(resolution));
     let (step, rows) = (*steps.choose(rng).unwrap(), rng.random_range(1..16));
@@ -319,7 +319,7 @@ fn assert_exact(result: &ImportResult, case: &TestCase) {
     );
 }
 
-/// Leaves out some of the options that a file can reveal by itself. Returns true if the file is still imported.
+/// Omits some of the options that can be inferred from the file. Returns true if the file is still imported.
 fn check_with_fewer_options(case: &TestCase, rng: &mut StdRng) -> bool {
     let all_options = case.options.clone();
     let options = CsvOptions {

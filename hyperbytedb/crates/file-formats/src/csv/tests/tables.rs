@@ -1,4 +1,4 @@
-//! Plain tables: headers, quoting, numbers and options.
+//! Tests for plain tables: headers, quoting, numbers and options.
 
 use super::*;
 

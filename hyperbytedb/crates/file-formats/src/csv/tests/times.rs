@@ -1,4 +1,4 @@
-//! Formats, patterns and zones of times.
+//! Tests for time formats, patterns and zones.
 
 use super::*;
 
@@ -149,7 +149,7 @@ fn ambiguous_time_is_rejected() {
         (
             &["02/02/2026", "01/02/2026"][..],
             "",
-            "(line 3) can be read as different times; choose with --time-format 'dmy' or --time-format 'mdy'",
+            "(line 3) is an ambiguous time; choose its format with --time-format 'dmy' or --time-format 'mdy'",
         ),
         (
             &["2025030412", "2025030413"],

@@ -162,7 +162,7 @@ impl<'a> TimeScanner<'a> {
         digits.parse().ok()
     }
 
-    /// Parses the decimals of a second and returns nanoseconds.
+    /// Parses fractional seconds and returns nanoseconds.
     pub(super) fn fraction(&mut self) -> Option<u32> {
         let digits = self.take_while(|byte| byte.is_ascii_digit());
         let length = digits.len().min(9);

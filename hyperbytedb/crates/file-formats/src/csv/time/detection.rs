@@ -1,7 +1,7 @@
-//! Finds the format that reads all times of a file, and follows the order of these times.
+//! Finds the format that parses all times in a file, and tracks the order of these times.
 //!
-//! The format is only certain at the end of the file. Until then every remaining candidate follows the order in its own
-//! reading, which saves a pass. Usually the first row leaves a single candidate.
+//! The format is only certain at the end of the file. Until then, every remaining candidate tracks the order under its
+//! own interpretation, which saves a pass. Usually only one candidate survives the first row.
 
 use chrono::NaiveTime;
 
@@ -40,15 +40,15 @@ impl TimeParser {
     }
 }
 
-/// What the times of a file look like in one format.
+/// Facts about the times in a file, as interpreted in one format.
 #[derive(Default)]
 pub struct Timeline {
     pub duplicate_filter: DuplicateFilter,
     pub repeated_hours: RepeatedHours,
     pub has_time_of_day: bool,
-    /// The first time with a zone abbreviation that does not fit.
+    /// The first time whose zone abbreviation does not match the time zone.
     bad_abbreviation: Option<ExampleCell>,
-    /// A hash of all times. Formats with the same digest read the file alike.
+    /// A hash of all times. Formats with the same digest interpret the file identically.
     digest: u64,
 }
 
@@ -76,10 +76,10 @@ impl Timeline {
 struct FormatCandidate {
     parser: TimeParser,
     timeline: Timeline,
-    /// The current row in this format.
+    /// The time of the current row, parsed in this format.
     parsed: Result<ParsedTime, TimeError>,
     is_supported: bool,
-    /// The first time that the format can parse but that does not support it.
+    /// The first time that this format parses to an implausible value.
     implausible: Option<ExampleCell>,
 }
 
@@ -88,13 +88,13 @@ pub struct TimeDetector {
     /// All formats that were candidates at the start.
     formats: Vec<TimeFormat>,
     has_precision: bool,
-    /// False if a pattern or the options say what the end of `06:00-06:15` is.
+    /// False if a pattern or the options already determine how to read the end of `06:00-06:15`.
     checks_periods: bool,
     supporting_rows: u64,
     periods: PeriodDetector,
     first_time: Option<ExampleCell>,
     first_disagreement: Option<ExampleCell>,
-    /// The first time that only a format supports which other rows have ruled out.
+    /// The first time that only fits a format that other rows have ruled out.
     first_contradiction: Option<ExampleCell>,
 }
 
@@ -161,7 +161,7 @@ impl TimeDetector {
     pub fn observe(&mut self, row: &RowBuffer<'_>) -> Result<bool, CsvError> {
         if self.first_time.is_none() {
             self.first_time = Some(time_cell(row));
-            // Annotations leave nothing to detect. Should a table without them follow, it must have ISO dates.
+            // With annotations, there is nothing to detect. A later table without them must have ISO dates.
             if row.table.time_format().is_some() {
                 self.candidates.truncate(1);
             }
@@ -248,7 +248,7 @@ impl TimeDetector {
         if let Some(cell) = self.first_time.filter(|_| is_unknown) {
             return Err(CsvError::UnreadableTime { column, cell });
         }
-        // The names of the columns say more than their digits.
+        // Column names such as `year` and `month` are stronger evidence than the digits.
         let is_from_column_names =
             matches!(self.candidates[0].parser.format, TimeFormat::Pattern(_));
         let formats_disagree = self
@@ -283,7 +283,7 @@ impl TimeDetector {
             implausible,
             ..
         } = self.candidates.swap_remove(0);
-        // A counter that passes through the range of usual serial numbers is not a date.
+        // A counter that passes through the range of plausible serial numbers is not a date.
         let implausible = implausible.filter(|_| parser.format == TimeFormat::SpreadsheetDays);
         if let Some(cell) = self.first_contradiction.or(implausible) {
             return Err(CsvError::MixedTimes { column, cell });

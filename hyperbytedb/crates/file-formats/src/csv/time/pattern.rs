@@ -11,7 +11,7 @@ use super::zone::{LocalTime, TimeZoneSpec, ZoneSuffix};
 
 const UNKNOWN_FORMAT_MESSAGE: &str = "use s, ms, us, ns, days, dmy, mdy, ymd, or a pattern with a year, such as %d.%m.%Y %H:%M or dd.MM.yyyy HH:mm";
 
-/// The elements of Go's layouts. An element precedes those that it starts with.
+/// The elements of Go time layouts. Each element is listed before any element that is a prefix of it.
 const GO_ELEMENTS: [(&str, &str); 28] = [
     ("January", "%B"),
     ("Jan", "%b"),
@@ -43,7 +43,7 @@ const GO_ELEMENTS: [(&str, &str); 28] = [
     ("%", "%%"),
 ];
 
-/// A pattern in which every part takes effect.
+/// A validated time pattern, in which every part affects the result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TimePattern(Vec<Item<'static>>);
 
@@ -57,7 +57,7 @@ impl TimePattern {
         }
     }
 
-    /// Parses a layout of Go, such as `2006-01-02 15:04`.
+    /// Parses a Go time layout, such as `2006-01-02 15:04`.
     pub fn from_go_layout(layout: &str) -> Result<Self, &'static str> {
         Self::from_strftime(&translate_go_layout(layout))
     }
@@ -86,7 +86,7 @@ impl TimePattern {
         pattern.check().map(|()| pattern)
     }
 
-    /// Rejects a pattern in which a part could not take effect.
+    /// Rejects a pattern with a part that would be ignored.
     fn check(&self) -> Result<(), &'static str> {
         use Numeric::{
             Day, Hour, Hour12, IsoWeek, IsoYear, Minute, Month, Ordinal, Second, Timestamp, Year,
@@ -190,7 +190,7 @@ impl TimePattern {
             let utc = DateTime::from_timestamp(seconds, nanosecond)?.naive_utc();
             return Some((utc, Some(ZoneSuffix::Zone(TimeZoneSpec::UTC))));
         }
-        // Without seconds, the digits would be decimals of a minute or of an hour.
+        // Without seconds, the digits would be a fraction of a minute or an hour.
         if nanosecond > 0 && parsed.second().is_none() {
             return None;
         }
@@ -240,7 +240,7 @@ fn parse_hour(
         .count();
     let mut lookahead = TimeScanner(scanner.0);
     let digits = lookahead.take_while(|byte| byte.is_ascii_digit());
-    // The parts may be columns of their own, which are joined by spaces.
+    // The parts may come from separate columns, joined by spaces.
     let is_separate = digits.len() <= 2
         && lookahead
             .0
@@ -337,7 +337,7 @@ fn translate_go_layout(mut layout: &str) -> String {
         out.push_str(item);
         layout = &layout[element.len()..];
         if *item == "%S" {
-            // Go accepts decimals after the seconds even if the layout has none.
+            // Go accepts fractional seconds even if the layout has none.
             let is_comma = layout.starts_with(",0") || layout.starts_with(",9");
             if is_comma || layout.starts_with(".0") || layout.starts_with(".9") {
                 layout = layout[1..].trim_start_matches(['0', '9']);

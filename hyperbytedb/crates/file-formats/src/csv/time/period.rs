@@ -1,9 +1,9 @@
-//! Periods such as `06:00-06:15`, whose end is easily taken for a UTC offset.
+//! Periods such as `06:00-06:15`, whose end is easily mistaken for a UTC offset.
 
 use super::date::TimeScanner;
 use crate::csv::error::ExampleCell;
 
-/// A few shifts may well end at the same time.
+/// The votes needed to read the end as an offset. A few work shifts can end at the same time by chance.
 const MIN_OFFSET_VOTES: i64 = 8;
 
 /// Distinguishes a column of periods from one of times with offsets. An offset is constant when the time changes, but
@@ -12,7 +12,7 @@ const MIN_OFFSET_VOTES: i64 = 8;
 pub(super) struct PeriodDetector {
     first: Option<ExampleCell>,
     previous: Option<(u32, u32)>,
-    /// The changes of the start in which the end stayed, minus those in which it did not.
+    /// How often the end stayed the same when the start changed, minus how often both changed.
     offset_votes: i64,
 }
 
@@ -32,13 +32,13 @@ impl PeriodDetector {
         }
     }
 
-    /// An example, if the times may be periods.
+    /// Returns an example cell if the times may be periods.
     pub(super) fn finish(self) -> Option<ExampleCell> {
         self.first.filter(|_| self.offset_votes < MIN_OFFSET_VOTES)
     }
 }
 
-/// The minutes of the day in `… 06:00-06:15`. With seconds or a `T` the text is a timestamp from a program.
+/// Parses the start and end of `… 06:00-06:15` as minutes of the day. Text with seconds or a `T` is a timestamp.
 fn parse_period_minutes(text: &str) -> Option<(u32, u32)> {
     let tail = &text.as_bytes()[text.len().saturating_sub(8)..];
     // An en dash ends with this byte.
@@ -58,7 +58,7 @@ fn parse_period_minutes(text: &str) -> Option<(u32, u32)> {
 struct PeriodBound<'a> {
     /// The text up to the end of the time of day.
     time: &'a str,
-    /// The minutes on a 12-hour dial.
+    /// The minutes since 12:00 on a 12-hour clock.
     minutes_12h: u32,
     is_afternoon: Option<bool>,
     /// The text after the time of day and its AM or PM.

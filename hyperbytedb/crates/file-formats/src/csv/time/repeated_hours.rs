@@ -1,10 +1,10 @@
-//! Resolves the local times that occur twice when clocks are set back, by the order of rows.
+//! Uses the row order to resolve local times that occur twice when clocks are set back.
 //!
-//! In a series whose times rise, the rows of the repeated hour step back exactly once. The rows before that step are
-//! the earlier occurrence, and the others the later one. In a series that is sorted newest first it is the other way
-//! round. Without such a step, or with several, the order proves nothing, and an option must decide.
+//! In a series with ascending times, the rows of the repeated hour step back exactly once. The rows before that step
+//! are the earlier occurrence, and the others the later one. In a series that is sorted newest first, it is the other
+//! way round. Without such a step, or with several, the order proves nothing, and an option must decide.
 //!
-//! Hourly rows have the same time twice instead of a step. That only counts in a series without other duplicates.
+//! Hourly rows repeat the same time instead of stepping back. That only counts in a series without other duplicates.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashMap};
@@ -35,7 +35,7 @@ struct SeriesTrend {
     current_hour: Option<(i32, u64)>,
 }
 
-/// The steps of one kind between successive rows.
+/// Counts the steps of one kind (forward, backward or equal) between successive rows.
 #[derive(Default)]
 struct StepCounter {
     count: u64,
@@ -49,7 +49,7 @@ impl StepCounter {
     }
 }
 
-/// Successive rows of one series in one repeated hour. A later block of the file that has the hour again is another one.
+/// Successive rows of one series in one repeated hour. If the hour recurs later in the file, it gets a new entry.
 #[derive(Default)]
 struct RepeatedHour {
     rises: StepCounter,
@@ -57,11 +57,11 @@ struct RepeatedHour {
     duplicates: StepCounter,
 }
 
-/// Follows the order of the rows in each series.
+/// Tracks the row order of each series.
 #[derive(Default)]
 pub struct RepeatedHours {
     trends: HashMap<u64, SeriesTrend, RandomState>,
-    /// By series and first line.
+    /// Keyed by series and first line.
     hours: BTreeMap<(u64, u64), RepeatedHour>,
     first_untracked_line: Option<u64>,
 }
@@ -99,14 +99,14 @@ impl RepeatedHours {
         }
     }
 
-    /// The occurrence that a row of a repeated hour means; `None` if the order does not show it.
+    /// The occurrence that a row in a repeated hour belongs to; `None` if the row order does not determine it.
     pub fn occurrence(&self, series: u64, line: u64) -> Option<Occurrence> {
         let is_tracked = self
             .first_untracked_line
             .is_none_or(|untracked| line < untracked);
         let trend = self.trends.get(&series).filter(|_| is_tracked)?;
         let (_, hour) = self.hours.range((series, 0)..=(series, line)).next_back()?;
-        // A few rows out of order, such as this very step, do not hide the direction. Shuffled rows have none.
+        // A few out-of-order rows, such as the step back itself, do not hide the direction. Shuffled rows have none.
         if trend.rises.abs_diff(trend.falls) * 4 <= trend.rises + trend.falls {
             return None;
         }
@@ -127,7 +127,7 @@ impl RepeatedHours {
         })
     }
 
-    /// The first line whose occurrence the order does not show.
+    /// The first line whose occurrence the row order does not determine.
     pub fn first_unresolved_line(&self) -> Option<u64> {
         let unresolved = self
             .hours

@@ -26,7 +26,7 @@ impl ParsedTime {
     }
 }
 
-/// Why a text is not an instant.
+/// Why a text cannot be converted to a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum TimeError {
     Unreadable,
@@ -44,7 +44,7 @@ pub enum TimeZoneSpec {
     Fixed(i32),
 }
 
-/// What a time says about its zone.
+/// The time zone suffix of a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ZoneSuffix<'a> {
     Zone(TimeZoneSpec),
@@ -52,7 +52,7 @@ pub enum ZoneSuffix<'a> {
     Abbreviation(&'a str),
 }
 
-/// A local time, and the zone that its text names.
+/// A local time, and the zone suffix of its text, if any.
 pub type LocalTime<'a> = (NaiveDateTime, Option<ZoneSuffix<'a>>);
 
 impl<'a> ZoneSuffix<'a> {
@@ -83,11 +83,11 @@ impl TimeZoneSpec {
     /// Parses a name such as `Europe/Berlin`, or an offset.
     pub fn from_name(name: &str) -> Option<Self> {
         let named = || name.parse().ok().map(Self::Named);
-        // The database of zones has `GMT+0`, but no other name that looks like an offset.
+        // The time zone database has `GMT+0`, but no other name that looks like an offset.
         parse_offset(name).map(Self::Fixed).or_else(named)
     }
 
-    /// Converts a local time. The zone that the time itself names takes precedence.
+    /// Converts a local time. A zone suffix in the time itself takes precedence.
     pub fn resolve(
         self,
         local: NaiveDateTime,

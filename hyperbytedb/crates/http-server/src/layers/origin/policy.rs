@@ -2,17 +2,18 @@
 //!
 //! A browser lets every page send requests to every address that the user can reach, and reveals little about them:
 //!
-//! - `Origin` comes with every request whose response another origin may read, and with every method but GET and HEAD.
-//!   A page can turn it into `null`, but cannot forge it.
-//! - `Referer` comes with most other requests. A page can suppress it.
+//! - `Origin` is sent with every request whose response another origin may read, and with every method but GET and
+//!   HEAD. A page can turn it into `null`, but cannot forge it.
+//! - `Referer` is sent with most other requests. A page can suppress it.
 //! - `Sec-Fetch-Site` cannot be forged or suppressed, but is sent only to HTTPS and loopback addresses.
-//! - A page can add headers of its own only to requests to its own origin, since we reject its preflight request.
+//! - A page can add custom headers only to requests to its own origin, since we reject its preflight request.
 //!
-//! So a GET over plain HTTP to an address in the LAN may carry nothing at all, whether the user has typed it or a
-//! foreign page has caused it. That page cannot see the response, so the request may read but not change anything.
+//! So a GET over plain HTTP to a LAN address may carry none of these headers, whether the user typed the URL or a
+//! foreign page sent it. That page cannot see the response, so the request may read but not change anything.
 //!
-//! With DNS rebinding, a foreign page points its own host name at this node and becomes same-origin. Only `Host` gives
-//! it away. It needs a public name and plain HTTP, because neither the node nor a proxy has a certificate for that name.
+//! With DNS rebinding, a foreign page points its own host name at this node and becomes same-origin. Only `Host`
+//! reveals this. The attack needs a public name and plain HTTP, because neither the node nor a proxy has a certificate
+//! for that name.
 
 use config::origins::{AllowedOrigins, PageOrigin, Site};
 use hyper::header::{ACCEPT, ACCEPT_LANGUAGE, AsHeaderName, CONNECTION, HOST, ORIGIN};
@@ -65,7 +66,7 @@ pub enum OriginVerdict {
     Reject(OriginError),
 }
 
-/// The pages that may use a node, and the facts about its listener that rule out DNS rebinding.
+/// The allowed origins, and the listener settings that the DNS rebinding check needs.
 #[derive(Debug, Clone)]
 pub struct OriginPolicy {
     pub allowed: AllowedOrigins,
@@ -98,7 +99,7 @@ impl OriginPolicy {
         let headers = request.headers();
         match header_text(headers, FETCH_SITE) {
             Some("same-origin") => return OriginVerdict::Allow,
-            // The user has opened an address, but it may have been a foreign one that redirects here.
+            // The user navigated directly, but possibly to a foreign address that redirects here.
             Some("none") => return OriginVerdict::ReadOnly,
             Some(_) => return OriginVerdict::Reject(OriginError::UnknownPage),
             None => {}
@@ -132,7 +133,7 @@ impl OriginPolicy {
         is_same_origin && (page.scheme == "https" || self.rebindable_origin(request).is_none())
     }
 
-    /// The origin that a request is addressed to, if a stranger may control its name.
+    /// The origin that a request is addressed to, if an attacker could control its DNS name.
     fn rebindable_origin<B>(&self, request: &Request<B>) -> Option<PageOrigin> {
         let Some(site) = Site::from_authority("http", authority(request)?) else {
             // Browsers accept some names that are not valid in a URL.
@@ -154,7 +155,7 @@ impl OriginPolicy {
     }
 }
 
-/// Recognises a browser by a request that has none of the headers that name a page.
+/// Guesses whether a browser sent a request that has no `Origin`, `Referer` or `Sec-Fetch-Site` header.
 fn is_browser(headers: &HeaderMap) -> bool {
     // Browsers send all `Sec-Fetch` headers or none. Node.js sends only this one.
     if headers.contains_key(FETCH_MODE) {
@@ -177,7 +178,7 @@ fn authority<B>(request: &Request<B>) -> Option<&str> {
     in_uri.or_else(|| header_text(request.headers(), HOST))
 }
 
-/// The value of a header. One that is not ASCII counts as empty, not as absent.
+/// The value of a header. A non-ASCII value counts as empty, not as absent.
 fn header_text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
     let value = headers.get(name)?;
     Some(value.to_str().unwrap_or_default())

@@ -11,7 +11,7 @@ fn policy(allowed: &[&str]) -> OriginPolicy {
     }
 }
 
-/// Decides on a request that is written as `METHOD host | name: value | …`.
+/// Applies the policy to a request written as `METHOD host | name: value | …`.
 fn decide(policy: &OriginPolicy, head: &str) -> OriginVerdict {
     let mut parts = head.split(" | ");
     let (method, host) = parts.next().unwrap().split_once(' ').unwrap();

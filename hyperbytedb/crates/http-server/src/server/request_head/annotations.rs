@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::layers::HeadError;
 
-/// A fact about a request that its forwarded head does not contain.
+/// Information about a request that its forwarded head does not contain.
 #[derive(Debug, Clone)]
 pub enum RequestAnnotation {
     /// The query string of its URL.

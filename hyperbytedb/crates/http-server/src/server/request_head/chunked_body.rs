@@ -1,8 +1,8 @@
 //! Finds the end of a chunked body (RFC 9112, section 7.1).
 
-/// Bytes of the fields after the last chunk.
+/// The maximum size of the trailer fields after the last chunk.
 const TRAILER_BYTES_MAX: usize = 16 << 10;
-/// The hexadecimal digits of a chunk size that fit into a `u64`.
+/// The maximum number of hexadecimal digits in a chunk size, so that it fits into a `u64`.
 const DIGITS_MAX: u8 = 16;
 
 /// The body is not a valid chunked body.
@@ -54,7 +54,7 @@ impl ChunkScanner {
         self.state == ChunkState::End
     }
 
-    /// The number of bytes that belong to the body: all of them, unless the body ends before.
+    /// Returns how many of `bytes` belong to the body: all of them, unless the body ends earlier.
     ///
     /// # Errors
     /// When the bytes are not valid chunks.

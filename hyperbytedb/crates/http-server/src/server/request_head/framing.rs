@@ -12,24 +12,24 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// The number of empty lines that are skipped before a head, because some clients add one after a body.
 const EMPTY_LINES_MAX: u8 = 4;
 
-/// The limits of heads.
+/// Size limits for request heads.
 #[derive(Debug, Clone, Copy)]
 pub struct HeadLimits {
     pub bytes: usize,
     pub headers: usize,
 }
 
-/// The number of bytes that may pass unchanged, and the reason why the others may not.
+/// The number of bytes that may be forwarded unchanged, and the reason why the scan stopped there.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ScanResult {
     pub bytes: usize,
     pub stop: StopReason,
 }
 
-/// The state after the bytes that pass.
+/// The reason why a scan stopped.
 #[derive(Debug, PartialEq, Eq)]
 pub enum StopReason {
-    /// Nothing follows, or an incomplete head.
+    /// The input is exhausted or ends with an incomplete head.
     Incomplete,
     /// A head of `length` bytes that must be replaced.
     Replaced {
@@ -54,17 +54,17 @@ pub struct HeadReplacement {
 enum FramingState {
     /// No request has arrived yet.
     Preface,
-    /// The bytes of an incomplete head that were already searched.
+    /// In a head; holds the number of bytes already searched for its end.
     Head(usize),
-    /// The remaining bytes of a body.
+    /// In a fixed-length body; holds the number of remaining bytes.
     Length(u64),
     Chunks(ChunkScanner),
-    /// HTTP/2: all bytes pass.
+    /// HTTP/2: all bytes are forwarded unchanged.
     Opaque,
     Ended,
 }
 
-/// Tracks the position in the bytes of a connection.
+/// Tracks whether a connection's byte stream is in a head or a body.
 #[derive(Debug)]
 pub struct Framing {
     limits: HeadLimits,
@@ -89,7 +89,7 @@ impl Framing {
         self.head_count
     }
 
-    /// Returns true if the next byte belongs to a head of HTTP/1.
+    /// Returns true if the next byte belongs to an HTTP/1 head.
     pub fn is_in_head(&self) -> bool {
         matches!(self.state, FramingState::Preface | FramingState::Head(_))
     }
@@ -108,7 +108,7 @@ impl Framing {
         self.state = FramingState::Ended;
     }
 
-    /// Parses bytes. The next call must repeat the bytes that neither passed nor were replaced, followed by new ones.
+    /// Parses bytes. The next call must start with any bytes that were neither forwarded nor replaced.
     pub fn scan(&mut self, bytes: &[u8]) -> ScanResult {
         let mut offset = 0;
         let stop = loop {
@@ -166,7 +166,7 @@ impl Framing {
         }
     }
 
-    /// The length of a head that passes unchanged, or of an empty line before it.
+    /// The length of a head that is forwarded unchanged, or of an empty line before it.
     fn scan_head(&mut self, rest: &[u8], searched_bytes: usize) -> Result<usize, StopReason> {
         if rest.starts_with(b"\r\n") && self.empty_lines < EMPTY_LINES_MAX {
             self.empty_lines += 1;

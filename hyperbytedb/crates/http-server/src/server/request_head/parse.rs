@@ -24,7 +24,8 @@ pub struct ParsedHead {
     pub body: BodyFraming,
 }
 
-/// The end of the head at the start of `bytes`, including its empty line. The first `searched_bytes` bytes were searched before.
+/// Finds the end of the head at the start of `bytes`, including its empty line. The first `searched_bytes` bytes have
+/// already been searched.
 pub fn find_end(bytes: &[u8], searched_bytes: usize) -> Option<usize> {
     // The bytes searched before may have ended with a line feed and up to two more bytes of the terminator.
     let from = searched_bytes.saturating_sub(2).min(bytes.len());

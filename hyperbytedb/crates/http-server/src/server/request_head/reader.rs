@@ -133,7 +133,7 @@ impl<T: AsyncRead> HeadReader<T> {
         true
     }
 
-    /// Returns ready bytes to the library.
+    /// Copies pending output into the library's buffer.
     fn copy_ready(&mut self, out: &mut ReadBuf<'_>) {
         let count = self.ready.len().min(out.remaining());
         out.put_slice(&self.ready[..count]);
@@ -142,7 +142,7 @@ impl<T: AsyncRead> HeadReader<T> {
 }
 
 impl<T: AsyncRead + Unpin> HeadReader<T> {
-    /// Reads directly into the library's buffer and removes the bytes that must not pass.
+    /// Reads directly into the library's buffer and removes the bytes that must not be forwarded.
     fn poll_read_through(
         &mut self,
         context: &mut Context<'_>,

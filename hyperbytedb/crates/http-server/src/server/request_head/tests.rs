@@ -72,7 +72,7 @@ fn read_chunks(chunks: Vec<Vec<u8>>, buffer_size: usize) -> ReaderOutput {
             Poll::Ready(Ok(())) => bytes.extend_from_slice(out.filled()),
         }
     };
-    // More requests than so few bytes can hold.
+    // The range is an upper bound on the number of requests in the output.
     let queued = (0..bytes.len() + 2).filter_map(|_| annotations.begin_request());
     let annotations = queued.map(|annotation| format!("{annotation:?}")).collect();
     ReaderOutput {
@@ -272,8 +272,8 @@ async fn requests_seen_by_hyper(chunks: Vec<Vec<u8>>) -> Vec<(String, Option<Str
     std::mem::take(&mut requests.lock())
 }
 
-/// The requests found by a simple reader that accepts only complete requests with unambiguous framing, in the form of
-/// [`requests_seen_by_hyper`], up to the first that is not.
+/// The requests that a strict reference parser finds, each as path and body. It stops at the first request that is
+/// incomplete or has ambiguous framing. Compare [`requests_seen_by_hyper`].
 fn reference_requests(bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
     let mut requests = Vec::new();
     let mut rest = bytes;

@@ -1,4 +1,4 @@
-//! Wherever the single pass decides, it must agree with the two passes.
+//! Whenever the single-pass parser returns a result, it must agree with the two-pass parser.
 
 use proptest::prelude::*;
 
@@ -22,7 +22,7 @@ fn fields_text() -> impl Strategy<Value = String> {
 fn key_and_value<'a>(field: &ParsedField<'a>) -> (&'a [u8], ParsedValue<'a>) {
     match field.key {
         FieldKey::Plain(key) | FieldKey::Escaped(key) => (key, field.value),
-        FieldKey::Column(_) => unreachable!("no labels were given"),
+        FieldKey::Column(_) => unreachable!("no key prefixes were given"),
     }
 }
 

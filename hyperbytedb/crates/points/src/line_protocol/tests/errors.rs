@@ -206,7 +206,7 @@ fn invalid_utf8_rejects_only_affected_line() {
     assert_eq!(
         rejection_reason("m v=\"a\"é 1"),
         "invalid UTF-8",
-        "the value is cut inside é"
+        "the value is truncated in the middle of é"
     );
 }
 

@@ -65,5 +65,8 @@ fn escaped_newline_does_not_end_line() {
     assert_eq!(decoded.failed_lines, 1);
     assert_eq!(decoded.errors[0].line, "m v=1 1\\\nm v=2 2");
     let decoded = decode_text("m v=1 1\\\n");
-    assert_eq!(decoded.errors[0].line, "m v=1 1\\", "the last newline does");
+    assert_eq!(
+        decoded.errors[0].line, "m v=1 1\\",
+        "a final newline still ends the line"
+    );
 }

@@ -4,7 +4,7 @@ use super::*;
 
 fn decode_field_value(text: &str) -> Value {
     let fast = point(&format!("m v={text} 1")).fields[0].1.clone();
-    // The same value after fields with escapes and quotes.
+    // Parse the same value after an escaped field key, which forces the two-pass parser.
     let slow = point(&format!("m a\\ b=1,v={text} 1")).fields[1].1.clone();
     assert_eq!(fast, slow, "{text}");
     fast

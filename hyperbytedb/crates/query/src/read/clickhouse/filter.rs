@@ -46,7 +46,7 @@ fn count_leaves(expr: &Expr, levels: usize) -> Option<usize> {
     })
 }
 
-/// Translates a resolved condition to SQL over the short names of `layout`.
+/// Translates a resolved condition to SQL using the column aliases of `layout`.
 ///
 /// # Errors
 /// When the condition contains an expression that InfluxQL does not define there.

@@ -1,4 +1,4 @@
-//! Answers scans through the embedded ClickHouse.
+//! Executes scans in the embedded ClickHouse.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -77,7 +77,7 @@ struct PreparedScan {
     sql: String,
     tables: Vec<(String, TableReader)>,
     plan: ScanPlan,
-    /// Keeps the files that the SQL names.
+    /// Keeps the files that the SQL refers to from being deleted.
     view: Arc<ReadView>,
 }
 
@@ -143,7 +143,7 @@ impl ClickHouseReader {
 }
 
 impl ClickHouseReader {
-    /// The SQL of a scan; empty if there is nothing to read.
+    /// Builds the SQL and the input tables of a scan. The SQL is empty if there is nothing to read.
     fn prepare(
         &self,
         scan: &Scan,

@@ -17,7 +17,7 @@ use crate::read::cost::MAX_STREAMED_FILE_ROWS;
 use crate::read::field::field_array;
 use crate::read::layout::{ColumnLayout, FieldColumn};
 
-/// `SELECT` statements whose union is the input of the query, and the Arrow tables that they name.
+/// `SELECT` statements whose union is the input of the query, and the Arrow tables that they refer to.
 pub struct ScanSources {
     pub selects: Vec<String>,
     pub tables: Vec<(String, TableReader)>,
@@ -97,8 +97,8 @@ enum StreamedUnit {
     Slice((i64, i64)),
 }
 
-/// The condition on times outside the windows that are merged beforehand. It names the file's own column, so that
-/// ClickHouse can skip row groups and pages by it.
+/// The SQL condition that selects the view's time range minus its merge windows. It refers to the file's own time
+/// column, so that ClickHouse can use it to skip row groups and pages.
 fn time_condition_sql(view: &ReadView) -> String {
     let time_sql = |time: i64| format!("fromUnixTimestamp64Nano(toInt64({time}), 'UTC')");
     let mut conditions = Vec::new();
@@ -121,7 +121,7 @@ fn time_condition_sql(view: &ReadView) -> String {
     conditions.join(" AND ")
 }
 
-/// How a file holds the tags and fields of the layout.
+/// How the tags and fields of the layout are stored in a file.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct FileColumns {
     /// The columns of the tags; `None` where a field already has the tag's column name.
@@ -161,7 +161,7 @@ fn select_files(
     file_columns: &FileColumns,
     files: &[&FileEntry],
 ) -> String {
-    // The table's name as a prefix keeps columns apart from the short names.
+    // Qualifying columns with the table alias keeps them from clashing with the column aliases.
     let mut columns = vec!["toUnixTimestamp64Nano(s.time) AS t".to_string()];
     let mut structure = vec!["`time` DateTime64(9, \'UTC\')".to_string()];
     for (index, (key, column)) in layout.tags.iter().zip(&file_columns.tags).enumerate() {
@@ -190,8 +190,8 @@ fn select_files(
         }
         columns.push(format!("{} AS f{index}", field_sql(field)));
     }
-    // A list of names must follow a directory. ClickHouse would take a path that begins with a brace as relative, and
-    // find nothing.
+    // A list of file names must follow a directory. ClickHouse treats a path that begins with a brace as relative, and
+    // would find nothing.
     let paths: Vec<&str> = files.iter().map(|file| file.path.as_str()).collect();
     let relative_paths = match paths.as_slice() {
         [path] => (*path).to_string(),
@@ -293,7 +293,7 @@ fn stream_reader(
     Box::new(RecordBatchIterator::new(batches, schema))
 }
 
-/// Removes the rows outside the view's time range and those in its windows.
+/// Removes the rows outside the view's time range and those in its merge windows.
 fn filter_by_time(
     view: &ReadView,
     rows: &Rows,
@@ -318,7 +318,7 @@ fn filter_by_time(
     filter_record_batch(&batch, &keep)
 }
 
-/// Converts rows to a batch with the short names of the layout.
+/// Converts rows to a batch with the column aliases of the layout.
 fn rows_to_batch(
     view: &ReadView,
     layout: &ColumnLayout,

@@ -234,8 +234,8 @@ fn call_sql(call: &AggregateCall, field: &str) -> String {
     }
 }
 
-/// One part of the (value, time) pair at a percentile's rank, ordered by value and then by `time`; NULL if there are
-/// too few values.
+/// Selects element `part` of the (value, time) pair at a percentile's rank, ordered by value and then by `time`; NULL
+/// if there are too few values.
 fn percentile_sql(percent: Percent, field: &str, time: &str, part: u8) -> String {
     format!(
         "if(count({field}) * {percent} / 100 < 0.5, NULL, arrayMap(a -> a[toInt64(floor(length(a) * {percent} / 100 + 0.5))].{part}, \

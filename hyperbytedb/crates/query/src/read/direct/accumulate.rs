@@ -42,7 +42,7 @@ pub trait Accumulator: Send {
 /// Creates accumulators with the same slot numbers as the original one.
 pub type AccumulatorFactory = Box<dyn Fn() -> Box<dyn Accumulator> + Send + Sync>;
 
-/// Creates the accumulator of a call.
+/// Creates the accumulator for a call.
 #[must_use]
 pub fn accumulator(call: &AggregateCall) -> Box<dyn Accumulator> {
     use AggregateFunction::{Count, First, Max, Mean, Min, Sum};
@@ -281,7 +281,7 @@ impl<T: Addable> Accumulator for MeanAccumulator<T> {
     }
 }
 
-/// The preference of a selector.
+/// The selector function.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SelectorKind {
     Min,

@@ -28,7 +28,7 @@ const SLOT_BYTES: usize = 40;
 const ROW_BYTES: u64 = 12;
 const VALUE_BYTES: u64 = 8;
 
-/// The aggregates of some of the rows.
+/// The aggregates over a subset of the rows.
 struct PartialAggregate {
     slots: SlotTable,
     accumulators: Vec<Box<dyn Accumulator>>,
@@ -437,8 +437,8 @@ fn field_arrays(
     arrays.map_err(|error| crate::expression::column::arrow_error(&error))
 }
 
-/// The number of ascending times up to and including `last`. The buckets of a regular series have the same length, so
-/// that of the previous one is a good `guess`; it must not be 0.
+/// Counts the leading `times` (ascending) that are at most `last`. The buckets of a regular series have equal lengths,
+/// so the previous length is a good `guess`. The guess must not be 0.
 fn end_of_bucket(times: &[i64], last: i64, guess: usize) -> usize {
     if matches!(times.get(guess - 1..), Some([inside, outside, ..]) if *inside <= last && last < *outside)
     {

@@ -8,7 +8,7 @@ use crate::error::QueryError;
 use crate::read::layout::FieldColumn;
 use crate::scan::{AggregateCall, AggregateFunction, ScanOutput};
 
-/// The known counts of a unit.
+/// The row counts of a unit that are known from the file footer.
 pub struct KnownCounts {
     /// The number of rows of each series.
     pub series: Vec<(SeriesId, u64)>,
@@ -18,7 +18,7 @@ pub struct KnownCounts {
     pub uncounted: Option<FilePart>,
 }
 
-/// Returns true if a scan asks only for the number of values.
+/// Returns true if a scan only counts values.
 #[must_use]
 pub fn is_count_only(output: &ScanOutput) -> bool {
     let is_count = |call: &AggregateCall| call.function == AggregateFunction::Count;
@@ -28,8 +28,8 @@ pub fn is_count_only(output: &ScanOutput) -> bool {
     }
 }
 
-/// Counts the values in each series of a unit as far as that is known; `None` if only some rows have a value of a
-/// field. `fields` are the indices of the calls' fields in the layout.
+/// Counts the values in each series of a unit from the file footer; `None` if a field is present in only some rows.
+/// `fields` are the indices of the calls' fields in the layout.
 ///
 /// # Errors
 /// When the file is missing or corrupt.

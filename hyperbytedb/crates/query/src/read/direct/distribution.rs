@@ -1,4 +1,4 @@
-//! The values of a slot. Integers that are close together are counted; other values are stored one by one.
+//! The distribution of a slot's values. Integers in a narrow range use a histogram; other values are stored in a list.
 
 use std::cmp::Ordering;
 
@@ -10,12 +10,12 @@ const MAX_COUNTERS: usize = 1 << 16;
 const MIN_COUNTERS: usize = 16;
 
 pub trait Number: Copy + Default + PartialOrd + Send + Sync + 'static {
-    /// The number of steps by which the value exceeds another; `None` for floats and for very large distances.
+    /// The distance from `low` to this value; `None` for floats and for very large distances.
     fn steps_above(self, low: Self) -> Option<usize>;
-    /// The value this many steps higher.
+    /// This value plus an offset.
     fn add_steps(self, steps: usize) -> Self;
     fn to_f64(self) -> f64;
-    /// The difference to a smaller value.
+    /// The difference between this value and a smaller one.
     fn minus(self, smaller: Self) -> f64;
 }
 
@@ -70,7 +70,7 @@ pub struct ValueDistribution<V> {
     /// The value of the first counter.
     low: V,
     counts: Vec<u64>,
-    /// All values, once they cannot be counted any more.
+    /// All values, once they no longer fit the counters.
     list: Vec<V>,
     total: usize,
 }
@@ -154,7 +154,7 @@ impl<V: Number> ValueDistribution<V> {
         }
     }
 
-    /// The counted values.
+    /// Expands the counters back into values.
     fn counted_values(&self) -> impl Iterator<Item = V> + '_ {
         let counts = self.counts.iter().enumerate();
         counts.flat_map(|(step, count)| {

@@ -1,5 +1,5 @@
-//! The part of a condition that the selection of series does not cover. Each term is evaluated only for the rows that
-//! match all previous ones.
+//! Evaluates the part of a condition that series selection does not cover. Each term is evaluated only for the rows
+//! that match all previous terms.
 
 use arrow_array::StringArray;
 use arrow_array::builder::StringBuilder;
@@ -17,7 +17,7 @@ use crate::scan_budget::ScanBudget;
 /// If fewer than one in this many rows match, further columns are read for the matching rows only.
 const SPARSE_MATCH_RATIO: usize = 4;
 
-/// Terms that a row must all match.
+/// A conjunction of terms; a row must match all of them.
 pub struct RowFilter(Vec<FilterTerm>);
 
 struct FilterTerm {
@@ -63,7 +63,7 @@ impl RowFilter {
     /// columns outside the condition are read last. `None` if this would save nothing.
     ///
     /// # Errors
-    /// When the file is missing or damaged.
+    /// When the file is missing or corrupt.
     pub fn read(
         &self,
         unit: &FilePart,
@@ -92,7 +92,7 @@ impl RowFilter {
                 Some(rows) if needed_columns.is_empty() => rows,
                 previous => {
                     let new_columns = view.read_part(&part, &needed_columns)?;
-                    // Further columns of rows that are counted already do not count as new rows.
+                    // Reading more columns of rows that were already counted adds no new rows.
                     let new_rows = previous.as_ref().map_or(new_columns.len(), |_| 0);
                     budget.add(new_rows as u64, new_columns.data_bytes() as u64);
                     match previous {

@@ -1,5 +1,5 @@
-//! Computes `first` and `last` of whole series. Reads only the ends of the series, and only from sources that may
-//! contain them.
+//! Computes `first` and `last` over whole series. Reads only the first or last rows of each series, and only from
+//! sources that may contain them.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -55,13 +55,13 @@ pub fn required_end(output: &ScanOutput) -> Option<SeriesEnd> {
     }
 }
 
-/// The cost of reading the ends of this many series, in rows.
+/// The cost of reading the first or last row of this many series, in rows.
 #[must_use]
 pub fn cost(series: u64) -> u64 {
     series * SINGLE_ROW_COST
 }
 
-/// A source that may contain ends.
+/// A source that may contain the first or last rows of a series.
 pub enum EndSource {
     File(Arc<FileHandle>),
     Run(SortedRun),
@@ -69,10 +69,10 @@ pub enum EndSource {
     Slice((i64, i64)),
 }
 
-/// Reads the rows at the ends of all series, and possibly more.
+/// Reads the first or last rows of all series, and possibly more.
 ///
-/// Reads the sources that reach closest to the end first. Once a series has a value in each column there, sources that
-/// do not reach as far are skipped for it. If all servers report regularly, this reads only the last of many files.
+/// Sources are read in order of how close they get to `end`. Once a series has a value in every column, sources that
+/// are further from `end` are skipped for it. If all hosts report regularly, only the last of many files is read.
 ///
 /// # Errors
 /// When a file is missing or corrupt, or the scan reads too much for a request that runs inline.
@@ -120,7 +120,7 @@ pub fn read(
     Ok(result)
 }
 
-/// The sources that may contain ends and how close to the end they reach, closest first.
+/// The candidate sources, each with its closeness to `end`, closest first.
 pub fn sources_by_closeness(view: &ReadView, end: SeriesEnd) -> Vec<(i64, EndSource)> {
     let unmerged_ranges = view.unmerged_ranges();
     let source_closeness = |min: i64, max: i64| {
@@ -181,11 +181,11 @@ pub fn unit_cost(view: &ReadView, unit: &ScanUnit) -> u64 {
     }
 }
 
-/// The series whose ends were found.
+/// Tracks the series whose first or last values have been found.
 struct CompletedSeries {
     end: SeriesEnd,
     columns: usize,
-    /// How close to the end each series has a value in every column.
+    /// For each series, the closeness at which all of its columns have a value.
     closeness: HashMap<SeriesId, i64>,
 }
 
@@ -220,7 +220,7 @@ impl CompletedSeries {
         }
     }
 
-    /// Removes and returns the series that need nothing from sources that reach only this close to the end.
+    /// Removes and returns the series that cannot gain anything from a source of this closeness.
     fn take_completed(&mut self, source_closeness: i64) -> SeriesSet {
         let mut done = SeriesSet::new();
         self.closeness.retain(|series, closeness| {
@@ -234,8 +234,8 @@ impl CompletedSeries {
     }
 }
 
-/// The rows at the ends of a unit's series. `None` if these rows do not suffice: a field has no value there, the times
-/// are outside the query's range, or the rows must be merged with others.
+/// Reads the first or last row of each series in a unit. `None` if these rows are not enough: a field is null there,
+/// the times are outside the query's range, or the rows must be merged with others.
 ///
 /// # Errors
 /// When the file is missing or corrupt.
@@ -264,7 +264,7 @@ pub fn read_run_ends(unit: &RunPart, end: SeriesEnd, columns: &[ColumnId]) -> Op
     covers_all_series(&rows, rows.len(), &[]).then_some(rows)
 }
 
-/// Returns true if each series has a row outside the windows with a value in every column.
+/// Returns true if each series has a row outside the merge windows with a value in every column.
 fn covers_all_series(rows: &Rows, series: usize, windows: &[(i64, i64)]) -> bool {
     let is_merged = |time: &i64| windows.iter().any(|(from, to)| from <= time && time <= to);
     if rows.times.iter().any(is_merged) {
@@ -323,7 +323,7 @@ mod tests {
         assert!(covers_all_series(&rows(vec![], vec![]), 0, &[]));
     }
 
-    /// A series is complete up to its farthest column, and only for sources that do not reach as close to the end.
+    /// A series is complete only for sources that are further from the end than the values of all its columns.
     #[test]
     fn series_completes_once_every_column_has_value() {
         let mut input = rows(vec![1, 1, 2, 3], vec![Some(1), None, None, Some(4)]);

@@ -14,10 +14,10 @@ use crate::error::QueryError;
 use crate::read::cost::{SINGLE_ROW_COST, VALUES_PER_COST_UNIT};
 use crate::scan::{Scan, ScanOutput};
 
-/// The factor by which more rows of a series are read if too few of the previous ones have a requested field.
+/// The factor by which the per-series row limit grows if too few of the rows read so far have a requested field.
 const GROWTH_FACTOR: u64 = 16;
 
-/// The rows of each group that are nearest to one end of time.
+/// A scan that reads only the first or last `limit` rows of each group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LimitScan {
     end: SeriesEnd,
@@ -26,8 +26,8 @@ pub struct LimitScan {
 }
 
 impl LimitScan {
-    /// The rows that suffice for a scan without a filter; `None` if the scan needs all rows, or reading the ends of
-    /// its series is no faster.
+    /// Plans a limited read for a scan without a filter; `None` if the scan needs all rows, or if reading only the ends
+    /// of its series would be no faster.
     #[must_use]
     pub fn for_scan(scan: &Scan, view: &ReadView) -> Option<Self> {
         let ScanOutput::Rows {
@@ -48,7 +48,7 @@ impl LimitScan {
         (cost < view.estimate_slice_rows(view.time)).then_some(Self { end, limit })
     }
 
-    /// The maximum number of rows that are read of each source.
+    /// The maximum number of rows that are read from each source.
     #[must_use]
     pub fn max_rows(self, view: &ReadView) -> u64 {
         self.limit.saturating_mul(view.series().len())
@@ -56,8 +56,8 @@ impl LimitScan {
 
     /// Reads the rows, and possibly more.
     ///
-    /// Reads the sources that reach closest to the end first, and skips a group in the others once it has enough rows
-    /// that are closer.
+    /// Sources are read in order of how close they get to the end. Once a group has enough rows, sources that are
+    /// further from the end are skipped for it.
     ///
     /// # Errors
     /// When a file is missing or corrupt, or the scan reads too much for a request that runs inline.
@@ -110,8 +110,8 @@ impl LimitScan {
         Ok(result)
     }
 
-    /// The nearest rows of each series of a part. Reads more rows of a series whose rows lack all requested fields, or
-    /// are merged with others.
+    /// Reads the first or last rows of each series in a part. Reads more rows of a series if its rows lack all
+    /// requested fields or fall in a merge window.
     fn read_part<P: SourcePart>(
         self,
         part: &P,
@@ -152,7 +152,7 @@ impl LimitScan {
         }
     }
 
-    /// The series of which enough rows were read, or all.
+    /// The series for which enough rows, or all rows, have been read.
     fn complete_series<P: SourcePart>(self, rows: &Rows, part: &P, ends: &P) -> SeriesSet {
         let mut complete: SeriesSet = part
             .series_rows()
@@ -180,7 +180,7 @@ fn has_value(rows: &Rows, row: usize) -> bool {
         .any(|column| column.values.is_valid(row))
 }
 
-/// Some rows of some series of one source.
+/// A subset of the series and rows of one source.
 trait SourcePart: Sized {
     fn series_rows(&self) -> Vec<(SeriesId, u64)>;
     fn ends(&self, last: bool, rows: u64) -> Self;
@@ -230,11 +230,11 @@ impl SourcePart for RunPart {
     }
 }
 
-/// The rows that were found of each group.
+/// Tracks the rows found so far for each group.
 struct GroupProgress<'a> {
     limit_scan: LimitScan,
     groups: &'a SeriesGroups,
-    /// How close to the end the nearest rows of each group are, closest first.
+    /// The closeness of each group's best rows, closest first.
     closeness: HashMap<u32, Vec<i64>>,
     /// True for groups that need nothing from other sources.
     complete: Vec<bool>,
@@ -265,7 +265,7 @@ impl<'a> GroupProgress<'a> {
         }
     }
 
-    /// Completes the groups that need nothing from sources that reach only this close to the end. Returns true if there
+    /// Marks the groups that cannot gain anything from a source of this closeness as complete. Returns true if there
     /// were any.
     fn mark_complete(&mut self, source_closeness: i64) -> bool {
         let open_groups = self.closeness.len();

@@ -1,4 +1,4 @@
-//! Reads points that are too many to buffer at once: range by range, each when the previous one has been returned.
+//! Reads scans that are too large to buffer. Each range is read only after the previous one has been returned.
 //!
 //! A range consists of several groups, or of a time slice of one group. A range that turns out to be too large when it
 //! is opened is split further, so estimates need not be accurate.

@@ -35,12 +35,12 @@ struct UnitRows {
     fields: Vec<ArrayRef>,
 }
 
-/// Ranks the series of some units by the values of some tags, then by their keys.
+/// Ranks the series in a set of units by their tag values, then by their series keys.
 struct SeriesRanks {
     by_series: HashMap<SeriesId, u32>,
     /// The values of each requested tag by rank; '' if a series lacks the tag.
     tags: Vec<ArrayRef>,
-    /// The text columns that order rows with equal times before the ranks do.
+    /// The text columns that break ties between rows with equal times, before the series rank is used.
     text_columns: Vec<usize>,
 }
 
@@ -149,7 +149,7 @@ impl UnitRows {
         self.take_rows(row_indices)
     }
 
-    /// Removes rows that cannot be among the best, if only these are requested.
+    /// For a top-N scan, removes the rows that cannot be in the result.
     fn retain_top_n(self, output: &ScanOutput) -> Self {
         let ScanOutput::Rows {
             top_n: Some(top_n), ..
@@ -223,8 +223,8 @@ impl SeriesRanks {
         }
     }
 
-    /// The values of some tags by rank, and the ranks of some series. Series are ordered by the values of
-    /// `leading_tags`, then by their keys.
+    /// Ranks `series` by the values of `leading_tags`, then by their keys. Returns the values of `tags` in rank order,
+    /// and the rank of each series.
     fn rank_series(
         series_index: &SeriesIndex,
         series: Vec<SeriesId>,

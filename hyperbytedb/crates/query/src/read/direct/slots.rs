@@ -10,7 +10,7 @@ const MAX_MOSTLY_EMPTY_CELLS: usize = 1 << 22;
 /// The maximum size of a dense table for any number of rows.
 const MAX_DENSE_CELLS: usize = 1 << 26;
 
-/// Numbers (group, bucket) pairs in the order in which they occur.
+/// Assigns slot numbers to (group, bucket) pairs in the order in which they occur.
 #[derive(Clone)]
 pub struct SlotTable {
     window: Option<BucketInterval>,
@@ -69,7 +69,7 @@ impl SlotTable {
         }
     }
 
-    /// The start and the last time of the bucket that contains a time.
+    /// The first and last timestamp of the bucket that contains a time.
     #[must_use]
     pub fn bucket(&self, time: i64) -> (i64, i64) {
         match self.window {

@@ -21,7 +21,7 @@ enum DistributionStatistic {
     Mode,
 }
 
-/// Creates the accumulator of a call; `None` if the function is not one of these.
+/// Creates the accumulator for a call; `None` if the function does not depend on the distribution.
 #[must_use]
 pub fn accumulator(call: &AggregateCall) -> Option<Box<dyn Accumulator>> {
     Some(match call.field.field_type {

@@ -1,4 +1,4 @@
-//! Finds the rows of a series that may be among the best of a bucket.
+//! Finds the rows of a series that may be in the top or bottom N of a bucket.
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
@@ -8,8 +8,8 @@ use super::distribution::Number;
 use super::slots::bucket_start;
 use crate::scan::{BucketInterval, TopN};
 
-/// The indices of rows that may be among the best; `None` if the column is not numeric. `series` and `times` belong to
-/// the rows, which are sorted by both.
+/// The indices of rows that may be in the top or bottom N; `None` if the column is not numeric. The rows must be
+/// sorted by `series`, then by `times`.
 #[must_use]
 pub fn candidate_rows(
     series: &[u32],

@@ -29,7 +29,7 @@ use crate::scan_budget::ScanBudget;
 /// The maximum factor by which a function is slower if it must retain the values.
 const SLOW_AGGREGATE_FACTOR: u64 = 8;
 
-/// Rows that are read at once.
+/// A unit of work: rows that are read together.
 pub enum ScanUnit {
     File(FilePart),
     /// Series of files that overlap with other sources.
@@ -39,7 +39,7 @@ pub enum ScanUnit {
     Slice((i64, i64)),
 }
 
-/// Everything that is necessary to read units.
+/// The units of a scan, and the state needed to read them.
 pub struct ScanUnits {
     pub view: ReadView,
     pub layout: ColumnLayout,
@@ -51,7 +51,7 @@ pub struct ScanUnits {
     pub threads: usize,
     /// The end of each series that contains every requested value.
     end: Option<SeriesEnd>,
-    /// The rows of each group that are read if its other rows are not needed.
+    /// Set if only the first or last rows of each group are needed.
     limit_scan: Option<LimitScan>,
     /// The part of the filter that the selection of series does not cover.
     filter: Option<RowFilter>,
@@ -128,7 +128,7 @@ impl ScanUnits {
         }))
     }
 
-    /// Lists all units of the view, with about `rows_max` rows each, and returns the approximate number of all rows.
+    /// Lists all units of the view, with about `rows_max` rows each, and returns the approximate total row count.
     fn list_units(
         view: &ReadView,
         plan: ReadPlan,
@@ -178,7 +178,7 @@ impl ScanUnits {
         self.end
     }
 
-    /// The rows of each group that are read if its other rows are not needed.
+    /// The limited read, if only the first or last rows of each group are needed.
     #[must_use]
     pub fn limit_scan(&self) -> Option<LimitScan> {
         self.limit_scan
@@ -287,8 +287,7 @@ impl ScanUnits {
     }
 }
 
-/// Applies `work` to every unit and returns the results in the order of the units. Uses several threads if there is
-/// much to do.
+/// Applies `work` to every unit on up to `threads` threads, and returns the results in the order of the units.
 ///
 /// # Errors
 /// The first error of any unit, or that of a stopped query.

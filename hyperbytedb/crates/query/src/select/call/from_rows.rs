@@ -1,4 +1,4 @@
-//! Functions that are computed here from the rows of a scan.
+//! Functions that the query engine computes from the rows of a scan, without pushdown.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::plan::SelectPlan;
 use crate::scan::TopN;
 use crate::select::source::{ColumnRequest, RowRequest, ScanContext, read_rows};
 
-/// Computes leaves with the same time range and buckets from one scan.
+/// Computes leaf calls that share a time range and buckets, using a single scan.
 pub(super) fn compute_groups<'a>(
     select: &SelectPlan,
     leaves: &[&LeafCall],
@@ -67,7 +67,7 @@ pub(super) fn compute_groups<'a>(
     Ok(reduce_groups(blocks, inputs, aux, grouping, &scans.budget))
 }
 
-/// The rows that `top` and `bottom` need from each series if no tags keep their values apart.
+/// The rows that `top` and `bottom` need from each series when they have no tag arguments.
 fn top_n_for(leaf: &LeafCall, field: usize) -> Option<TopN> {
     let ReduceFunction::Top {
         n,
@@ -85,8 +85,8 @@ fn top_n_for(leaf: &LeafCall, field: usize) -> Option<TopN> {
     })
 }
 
-/// Computes leaves from rows sorted by group and time. `inputs` and `aux` are the column indices of the leaves' values
-/// and of the companions.
+/// Computes leaf calls from rows sorted by group and time. `inputs` pairs each call with the index of its value
+/// column, and `aux` holds the indices of the auxiliary columns.
 pub(super) fn reduce_groups<'a>(
     rows: Blocks<'a>,
     inputs: Vec<(LeafCall, usize)>,

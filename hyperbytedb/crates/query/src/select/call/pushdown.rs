@@ -1,4 +1,4 @@
-//! Functions that the reader computes.
+//! Functions that are pushed down to the scan reader.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use crate::scan::{AggregateCall, AggregateFunction, FieldType, Scan, ScanOutput}
 use crate::select::source::{self, ScanContext, readable_field, tables_by_name};
 use crate::window::MIN_TIME;
 
-/// Returns true if a reader can compute a leaf over the sources of a statement that [`has_single_tables`]. This
-/// excludes subqueries, values that are cast after reading, and buckets that a clock change moves.
+/// Returns true if the reader can compute a leaf call, given a statement that satisfies [`has_single_tables`]. It
+/// cannot for subqueries, values that are cast after reading, or buckets shifted by a daylight saving change.
 pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
     let tables_only = select
         .sources
@@ -28,7 +28,7 @@ pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
         .all(|source| matches!(source, PlanSource::Table(_)));
     let is_field = !matches!(leaf.input.data_type, None | Some(DataType::Tag));
     let is_supported = match &leaf.function {
-        // Whether a bucket without a value ends the output depends on all tables.
+        // A bucket without a percentile ends the output, and that can only be decided across all tables.
         ReduceFunction::Percentile(percent) => {
             let is_single_source = || percent.can_have_value() && select.sources.len() == 1;
             is_number(leaf) && (percent.always_has_value() || is_single_source())
@@ -53,7 +53,7 @@ pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
         && leaf.buckets.as_scan_window().is_some()
 }
 
-/// Returns true if no measurement of a statement consists of several tables, which a reader cannot combine.
+/// Returns true if each measurement of a statement has only one table. A reader cannot combine several.
 pub(super) fn has_single_tables(select: &SelectPlan) -> bool {
     let mut measurements = HashSet::new();
     select.sources.iter().all(|source| match source {
@@ -62,7 +62,7 @@ pub(super) fn has_single_tables(select: &SelectPlan) -> bool {
     })
 }
 
-/// Returns true if the reader may need much more memory than a scan of the rows does.
+/// Returns true if the pushed-down call may need much more memory than a row scan.
 fn retains_values(leaf: &LeafCall) -> bool {
     let functions = reader_functions(&leaf.function);
     matches!(leaf.function, ReduceFunction::Top { .. })
@@ -78,7 +78,7 @@ fn is_number(leaf: &LeafCall) -> bool {
     )
 }
 
-/// The reader's functions from which a function is computed.
+/// The reader's aggregates that are needed to compute a function.
 fn reader_functions(function: &ReduceFunction) -> Vec<AggregateFunction> {
     match function {
         ReduceFunction::Count => vec![AggregateFunction::Count],
@@ -103,7 +103,7 @@ fn reader_functions(function: &ReduceFunction) -> Vec<AggregateFunction> {
         }
         ReduceFunction::Mode => vec![AggregateFunction::Mode, AggregateFunction::Count],
         ReduceFunction::CountDistinct => vec![AggregateFunction::CountDistinct],
-        // The best value of each combination of the tags, because the statement's groups are divided by these tags.
+        // The caller also groups by the tag arguments, so only the extreme value of each group is needed.
         ReduceFunction::Top {
             by_columns: Some(_),
             bottom,
@@ -144,7 +144,7 @@ enum LeafColumns {
     Difference(usize, usize),
 }
 
-/// Lets the reader compute leaves with the same time range and buckets.
+/// Pushes leaf calls that share a time range and buckets down to the reader.
 pub(super) fn compute_groups<'a>(
     select: &SelectPlan,
     leaves: &[&LeafCall],

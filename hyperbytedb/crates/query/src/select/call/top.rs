@@ -1,5 +1,5 @@
-//! `top(field, tag, n)` and `bottom(field, tag, n)`: the reader finds the best point of each combination of the tags,
-//! so that only these points are compared here.
+//! `top(field, tag, n)` and `bottom(field, tag, n)`: the reader finds the highest or lowest point of each tag
+//! combination, so that only these points are compared here.
 
 use std::sync::Arc;
 
@@ -12,8 +12,8 @@ use crate::error::QueryError;
 use crate::plan::SelectPlan;
 use crate::select::source::{ColumnRequest, ScanContext, tag_column};
 
-/// Returns true if the companions of a leaf are exactly the tags that keep its values apart. The best point of each
-/// combination of the tags is then sufficient.
+/// Returns true if the auxiliary columns of a leaf call are exactly its tag arguments. The highest or lowest point of
+/// each tag combination is then sufficient.
 pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall, aux: &[ColumnRequest]) -> bool {
     let ReduceFunction::Top {
         by_columns: Some(by_columns),
@@ -30,7 +30,7 @@ pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall, aux: &[ColumnReq
         && pushdown::is_pushable(select, leaf)
 }
 
-/// Computes the leaf from groups that are divided further by its tags.
+/// Computes the leaf call from groups that are subdivided by its tag arguments.
 pub(super) fn compute_groups<'a>(
     select: &SelectPlan,
     leaf: &LeafCall,

@@ -1,4 +1,4 @@
-//! Metrics that are read at scrape time: the levels of queues, caches, pools and memory, and counters that are
+//! Metrics that are read at scrape time: the usage of queues, caches, pools and memory, and counters that are
 //! maintained elsewhere.
 
 use std::path::PathBuf;
@@ -105,7 +105,7 @@ pub struct MetricSources {
     pub disk_free_bytes_min: u64,
 }
 
-/// Answers scrapes.
+/// Serves Prometheus scrapes.
 #[derive(Clone)]
 pub struct ScrapeHandler {
     handle: PrometheusHandle,

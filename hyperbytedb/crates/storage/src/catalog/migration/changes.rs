@@ -1,4 +1,4 @@
-//! The effect of schema changes on the record of a migration. Pure.
+//! The effect of schema changes on the record of a migration. Does no I/O.
 
 use super::{MigratedDatabase, MigratedPolicy, MigratedUser, Migration, Ownership, PrivilegeEdit};
 use crate::catalog::change::SchemaChange;
@@ -25,7 +25,7 @@ impl Ownership {
 }
 
 impl PrivilegeEdit {
-    /// The privilege that results from the other server's.
+    /// Applies this edit to the privilege that the user has on the source server.
     #[must_use]
     pub fn apply(self, source: Privilege) -> Privilege {
         match self {
@@ -158,7 +158,7 @@ impl Migration {
         Ok(())
     }
 
-    /// The other server keeps using the old name, for deletes as well as for points.
+    /// Rejects renames in a linked database: the source server keeps using the old name for points and deletes.
     fn check_rename(&self, database: &str) -> Result<()> {
         match self.live_link(database) {
             Some(_) => Err(MigrationError::RenameDuringMigration(database.to_string()).into()),
@@ -227,7 +227,7 @@ impl Migration {
                     policy.ownership = Ownership::Migration;
                 }
             }
-            // What clients did to it stays on record, in case the other server creates it again.
+            // Keep the client changes, in case the source server recreates the database.
             SchemaChange::DropDatabase { name } => {
                 let database = self.database(name);
                 database.ownership = Ownership::Unclaimed;

@@ -1,5 +1,5 @@
-//! Planning ends for any writes in any order. At the end readers need to merge nothing, and see exactly what the merge
-//! rule defines.
+//! Compaction must terminate for any writes in any order. Afterwards no files overlap, and readers see exactly the
+//! last write of each point.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ struct Model {
     next_id: u64,
     written: u64,
     rewritten: u64,
-    /// The result of the merge rule.
+    /// The version of the last write at each time.
     expected: BTreeMap<i64, Version>,
 }
 
@@ -253,7 +253,7 @@ fn can_compact(versions: &[(u64, u64)], times: &[(i64, i64)], keep_versions: boo
         .is_some()
 }
 
-/// Two files of a wide slot do not overlap each other, but a file of a narrow slot lies between them in time and in
+/// Two files of a wide slot do not overlap each other, but a file of a narrow slot is between them in time and in
 /// version. None of the three can be compacted without the others.
 #[test]
 fn wide_slot_compaction_includes_interleaved_files() {
@@ -276,9 +276,9 @@ fn interleaved_file_prevents_compaction() {
     assert!(can_compact(&[(10, 10), (30, 30), (20, 20)], &same, true));
     assert!(can_compact(&[(10, 10), (20, 20), (30, 30)], &same, false));
     assert!(can_compact(&[(20, 20), (30, 30), (10, 10)], &same, false));
-    // Its own versions reach from below into those of the inputs.
+    // The third file's version range overlaps that of the inputs from below.
     assert!(!can_compact(&[(10, 10), (30, 30), (5, 20)], &same, false));
-    // It overlaps only one of them, or lies in the gap between them.
+    // The third file is in the time gap between the inputs, or outside their time range.
     let (gap, outside) = ([(0, 3), (6, 9), (4, 5)], [(0, 3), (6, 9), (10, 12)]);
     assert!(!can_compact(&[(10, 10), (30, 30), (20, 20)], &gap, false));
     assert!(can_compact(
@@ -339,7 +339,7 @@ fn kinds_have_metric_names() {
     );
 }
 
-/// Many points are written in the order of time, and each flush overlaps the previous one a little.
+/// Many points are written in time order, and each flush overlaps the previous one a little.
 #[test]
 fn many_large_files_have_low_write_amplification() {
     let mut model = Model::default();

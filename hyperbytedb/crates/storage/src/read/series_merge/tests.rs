@@ -99,7 +99,7 @@ fn source(with_long_series: bool, rng: &mut SplitMixRng) -> Rows {
     merge(&batches, &MergeOptions::default())
 }
 
-/// The rows as they count if they were written without their versions.
+/// The rows as they are read back from a file that does not keep versions.
 fn unversioned(mut rows: Rows) -> Rows {
     rows.versions = Versions::Uniform(rows.version_bounds().1);
     for column in &mut rows.columns {

@@ -1,4 +1,4 @@
-//! Tests of the WAL: truncation, segments, and a WAL from before segments.
+//! Tests of the WAL: truncation, segments, and legacy WALs without segments.
 
 use super::*;
 use crate::clock::Version;
@@ -72,7 +72,7 @@ fn bytes_on_disk(path: &Path) -> u64 {
     sizes.map(|metadata| metadata.len()).sum()
 }
 
-/// The size on disk, once it is below `bound`: RocksDB removes files in a thread of its own.
+/// Waits until the size on disk is below `bound`, and returns it. RocksDB removes files in the background.
 fn wait_for_size_below(path: &Path, bound: u64) -> u64 {
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(20);
     loop {
@@ -191,8 +191,7 @@ fn replay_crosses_segments_in_order_from_any_position() {
     }
 }
 
-/// A WAL from before segments: all entries are in the default family, and truncation has removed none of them from
-/// disk.
+/// A legacy WAL without segments: all entries are in the default family, and truncation never freed their space.
 #[test]
 fn legacy_wal_is_replayed_and_truncation_frees_space() {
     let directory = tempfile::tempdir().unwrap();
