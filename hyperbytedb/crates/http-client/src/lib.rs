@@ -37,7 +37,7 @@ pub enum HttpClientError {
     RequestTimeout,
 }
 
-/// The host and port of a URL. The port defaults to that of the scheme, or else to InfluxDB's.
+/// The host and port of a URL. The port defaults to the scheme's default port, or else to InfluxDB's.
 ///
 /// # Errors
 /// When the URL has no host.

@@ -49,7 +49,7 @@ pub struct RowRange {
     pub times: Option<TimeSpan>,
 }
 
-/// The rows of some series (without a set, of all) whose times may be in the range (both ends included).
+/// The rows of the selected series (or of all) whose times may be in the range (both ends included).
 pub fn select_rows(
     footer: &Footer,
     time: TimeSpan,
@@ -95,7 +95,7 @@ pub fn select_series_rows(
     }
 }
 
-/// Skips the pages of a series whose times are outside of the range.
+/// Adds the pages of a series that overlap the time range.
 fn push_pages(
     footer: &Footer,
     span: SeriesSpan,
@@ -136,7 +136,7 @@ fn range_ends_at(last: &RowRange, series: SeriesId, row: u64) -> bool {
 /// Reads the selected rows whose times are in the range (both ends included).
 ///
 /// # Errors
-/// When the file is missing or damaged.
+/// When the file is missing or corrupt.
 pub fn read_rows(
     (path, file): (&Path, Arc<dyn ReadAt>),
     entry: &FileEntry,
